@@ -9,7 +9,7 @@ from support import python
 from support.shards import ShardedMesh, holders, shard_of
 from support.wait import wait_until
 
-pytestmark = [python.unsanitized, pytest.mark.slow, pytest.mark.limit(120)]
+pytestmark = [python.unsanitized, pytest.mark.limit(120)]
 
 KEYS = [f"key{i}" for i in range(48)]
 REPLICA = """

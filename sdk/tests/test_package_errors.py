@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A failed call names its values, and its advice uses the terms of the caller's package."""
 
+import pytest
+
 import test_python
 from test_legacy import start_legacy
 
@@ -27,6 +29,7 @@ def check(program, **options):
         assert text.format(**options) in line
 
 
+@pytest.mark.quick
 def test_python_errors_name_values_and_python_options():
     with Mesh(run=0) as mesh:
         mesh.start("alpha")

@@ -55,6 +55,7 @@ def readme(package, title):
     return re.search(f"^#+ {title}\n.*?```\\w+\n(.*?)```", text, re.S | re.M)[1]
 
 
+@pytest.mark.quick
 def test_a_failed_call_raises_an_exception_with_its_outcome():
     """Each failure is an exception that has the outcome."""
     with Mesh(obedient=("bravo",)) as mesh:
@@ -235,7 +236,6 @@ with alpha():
 
 
 @pytest.mark.parametrize("seen", MISTAKES)
-@pytest.mark.slow
 def test_a_mistake_in_a_program_gets_a_clear_error(seen):
     start, said, program = MISTAKES[seen]
     with Mesh(1, run=0) as mesh:
@@ -574,7 +574,6 @@ def test_a_client_appends_to_and_reads_a_log_in_c(start):
         assert lines == ["b'' green", "green refused", "1 True"]
 
 
-@pytest.mark.slow
 def test_a_failed_append_can_be_retried():
     """Without a majority the outcome is unknown. The same entry, under the same id, is applied once."""
     program = """
@@ -680,7 +679,6 @@ with alpha(state=state()):
     ],
     ids=["python", "node"],
 )
-@pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(start, program):
     with Mesh(1, run=0) as mesh:
         proc = start(mesh, program, "append")
@@ -700,7 +698,6 @@ with alpha(state=state(), data_dir="copy", restore="backup", restore_as_copy=Tru
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("language", [python, node])
 def test_a_staging_copy_that_meets_its_original_refuses_calls(language):
     original = (
@@ -786,7 +783,6 @@ with alpha(state=state(apply=apply)):
         assert client.out.all() == ["unknown", "true 1"]
 
 
-@pytest.mark.slow
 def test_nondeterministic_apply_is_detected():
     """Regression: months later, the answer depends on the replica that is asked."""
     program = """
@@ -865,7 +861,6 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
             assert mesh.procs[name].wait() == 0
 
 
-@pytest.mark.slow
 def test_a_dispute_fails_the_status_and_the_backup():
     """Of two members, both stay ready and serve."""
     program = """

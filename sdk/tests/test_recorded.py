@@ -111,6 +111,7 @@ def check_in_node(mesh):
 @pytest.mark.parametrize(
     "check", [check_in_python, pytest.param(check_in_node, marks=nodejs.unsanitized)]
 )
+@pytest.mark.quick
 def test_a_service_keeps_its_table_index_timer_and_idempotency_key(check):
     with Mesh(1, run=0) as mesh:
         unpack("service-0.4.0", mesh, record_service)

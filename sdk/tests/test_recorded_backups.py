@@ -48,6 +48,7 @@ def ask(mesh, *requests):
         ("tally-survivors.backup", 3, 2),  # its tail was never committed
     ],
 )
+@pytest.mark.quick
 def test_a_hand_written_state_machine(name, saved_n, tail_n):
     with Tally(1) as log:
         backup = recorded(log, name)
@@ -295,7 +296,6 @@ def test_a_service_keeps_its_tables_indexes_and_idempotency_keys(jobs):
     assert jobs.call("submit", key="accepted", title="thé", priority=10) == 5
 
 
-@pytest.mark.slow
 def test_a_service_keeps_its_timers_and_tasks(jobs):
     jobs.restore(ZMQNET_PAUSED="1")
     work, listed_by_0_4_0 = jobs.work(), json.loads(

@@ -137,6 +137,7 @@ each_language = pytest.mark.parametrize(
 
 
 @each_language
+@pytest.mark.quick
 def test_calls_have_the_same_outcomes_in_each_language(language):
     """With keys that do not lie beside the peers file, and a replica that keeps no state."""
     with service_in([language]) as service:
@@ -166,7 +167,6 @@ def test_calls_have_the_same_outcomes_in_each_language(language):
 
 
 @each_language
-@pytest.mark.slow
 def test_each_leader_has_a_higher_fencing_token(language):
     with service_in([language]) as service:
         service.start(*service.mesh.names)
@@ -177,7 +177,6 @@ def test_each_leader_has_a_higher_fencing_token(language):
 
 
 @each_language
-@pytest.mark.slow
 def test_a_local_failure_stops_only_its_replica(language):
     with service_in([language]) as service:
         service.start("alpha", "bravo")
@@ -192,7 +191,6 @@ def test_a_local_failure_stops_only_its_replica(language):
 
 
 @each_language
-@pytest.mark.slow
 def test_the_digest_finds_a_divergence_that_no_reply_shows(language):
     with service_in([language]) as service:
         service.start("alpha", "bravo")
@@ -217,7 +215,6 @@ def increment_everywhere(service, **environment):
 
 
 @each_language
-@pytest.mark.slow
 def test_a_clean_redeploy_starts_from_the_state(language):
     with service_in([language]) as service:
         names = service.mesh.names
@@ -232,7 +229,6 @@ def test_a_clean_redeploy_starts_from_the_state(language):
 
 @each_language
 @pytest.mark.parametrize("remedy", ["rollback", "accept"])
-@pytest.mark.slow
 def test_a_replay_with_other_results_serves_nobody(language, remedy):
     with service_in([language]) as service:
         names = service.mesh.names
@@ -261,7 +257,6 @@ def test_a_replay_with_other_results_serves_nobody(language, remedy):
         service.run("wait", "--log", "-t", "60s")
 
 
-@pytest.mark.slow
 def test_versions_that_differ_in_a_code_dispute_until_the_rollback():
     with service_in(["c"]) as service:
         increment_everywhere(service)
@@ -289,7 +284,6 @@ def back_up_and_restore(service):
 
 
 @each_language
-@pytest.mark.slow
 def test_a_service_is_restored_from_its_backup(language):
     with service_in([language]) as service:
         service.start(*service.mesh.names)
@@ -299,7 +293,6 @@ def test_a_service_is_restored_from_its_backup(language):
 
 
 @each_language
-@pytest.mark.slow
 def test_a_new_machine_replaces_a_lost_one(language):
     """The new one has another address, and an empty disk."""
     with service_in([language]) as service:
@@ -327,7 +320,6 @@ def test_a_new_machine_replaces_a_lost_one(language):
 
 
 @each_language
-@pytest.mark.slow
 def test_upgrade_with_a_new_entry_type(language):
     with service_in([language]) as service:
         names = service.mesh.names
@@ -349,7 +341,6 @@ def test_upgrade_with_a_new_entry_type(language):
 
 
 @python.unsanitized
-@pytest.mark.slow
 def test_all_languages_in_one_log():
     """Their replies, digests and snapshots are the same."""
     with service_in(LANGUAGES) as service:

@@ -69,6 +69,7 @@ each_language = pytest.mark.parametrize(
 
 
 @each_language
+@pytest.mark.quick
 def test_a_message_is_refused(start):
     with Mesh(1, run=0) as mesh:
         web = serve(mesh, start)

@@ -27,6 +27,7 @@ def outcome(proc):
 @pytest.mark.parametrize(
     "start", [start_python, pytest.param(start_node, marks=nodejs.unsanitized)]
 )
+@pytest.mark.quick
 def test_an_unlisted_replica_starts_to_vote_for_its_removal(start):
     with Mesh(2, run=0, keyed=True) as mesh:
         for proc in [start(mesh, name, name) for name in mesh.names]:

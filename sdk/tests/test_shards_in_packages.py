@@ -39,7 +39,6 @@ def said(replica, verb):
     return {line.split()[1] for line in replica.out.matching(f"^{verb} ")}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("language", ["python", "js"])
 def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language):
     with ShardedMesh(4, shards=8) as mesh:
@@ -68,7 +67,6 @@ def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language
             assert mesh.zmqnet("query", "-n", "delta", "--shard-key", key, key).out == f"{key}!\n"
 
 
-@pytest.mark.slow
 def test_the_page_draws_the_shards_that_need_attention():
     with ShardedMesh(shards=8, replicas=1) as mesh:
         web = Web(mesh)
@@ -124,7 +122,6 @@ with zmqnet.Replica("peers.json", sys.argv[1], log="kv", state=zmqnet.Shards(Par
 """
 
 
-@pytest.mark.slow
 def test_a_release_that_stops_all_shards_is_not_ready_and_names_each_shard():
     with ShardedMesh(shards=24) as mesh:
         replicas = {name: start(mesh, "python", BREAKABLE, name, "sound") for name in mesh.listed}
@@ -223,6 +220,7 @@ assert sorted(dropped) == [(f"kv.{number}-of-4", False) for number in range(4)] 
     [(python.start, PYTHON), (nodejs.start, "life_of_a_shard.mjs")],
     ids=["python", "js"],
 )
+@pytest.mark.quick
 def test_keys_reach_their_shards_and_close_drops_every_shard(launch, program):
     with ShardedMesh(1, listed=1, shards=4, replicas=1) as mesh:
         numbers = [shard_of(key, 4) for key in ("", "a", "\0b", "c")]

@@ -13,7 +13,6 @@ from support.wait import wait_until
 
 pytestmark = [
     python.unsanitized,
-    pytest.mark.slow,
     pytest.mark.needs("mounts"),
     pytest.mark.limit(240),
 ]

@@ -56,6 +56,7 @@ def in_python(program, *args):
 
 
 @at_both
+@pytest.mark.quick
 def test_a_python_watch_reports_changes_and_refusals(node):
     in_python(
         """
@@ -127,7 +128,6 @@ assert rest.result() == [] and raised(node.watch, "").name == "ECLOSED" """,
     )
 
 
-@pytest.mark.slow
 def test_python_fails_at_first_and_at_an_impaired_replica():
     in_python(
         """
@@ -192,7 +192,6 @@ asyncio.run(main())""",
 
 
 @at_both
-@pytest.mark.slow
 def test_thousands_of_asyncio_watches_hold_up_no_call(node):
     """More than a lane holds. All are held at once, and hold up no other call."""
     in_python(
@@ -241,7 +240,6 @@ def in_node(program, *args):
 
 
 @at_both
-@pytest.mark.slow
 def test_a_node_watch_reports_changes_and_refusals(node):
     in_node(
         "watch_answers.mjs",
@@ -258,7 +256,6 @@ def test_a_node_watch_ends_on_return_abort_or_close(node):
 
 
 @at_both
-@pytest.mark.slow
 def test_thousands_of_node_watches_hold_up_no_call(node):
     """With one signal. The process exits although nobody ends them."""
     in_node(
@@ -320,7 +317,6 @@ def change(mesh, watchers, value):
         wait_until(lambda: watcher.out.all()[-1:] == [value], 60, f"{watcher} sees {value}")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_watches_continue_through_elections_and_restarts():
     with Mesh(run=0) as mesh:
@@ -342,7 +338,6 @@ def test_watches_continue_through_elections_and_restarts():
         assert {tuple(watcher.out.all()) for watcher in watchers} == {("0", *mesh.names, "last")}
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_a_revoked_key_ends_a_watch():
     with Mesh(1, run=0, keyed=True) as mesh:

@@ -116,7 +116,6 @@ def test_the_log_survives_a_restart_under_kubernetes():
         wait_refuses_to_bootstrap(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["OnRootMismatch", "Always"])
 def test_kubernetes_starts_and_restores_as_another_user(policy):
     start, forbid_new_log, _ = commands("Kubernetes")

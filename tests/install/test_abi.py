@@ -72,7 +72,7 @@ def build_grown_library(directory):
 
 @pytest.mark.parametrize(
     "grown",
-    [False, pytest.param(True, marks=[pytest.mark.slow, pytest.mark.limit(300)])],
+    [False, pytest.param(True, marks=[pytest.mark.limit(300)])],
     ids=["present", "grown"],
 )
 def test_an_old_program_runs_with_a_grown_library(tmp_path, grown):

@@ -40,7 +40,6 @@ def test_goes_on_without_optional_libraries(tmp_path):
     assert "liburing" in done.err and "libmicrohttpd" in done.err, done
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_the_virtual_environment_follows_the_lists(tmp_path):
     for directory in "scripts", "packaging":

@@ -43,7 +43,6 @@ def _ask_value(proc):
     return int(_tell(proc, ""))
 
 
-@pytest.mark.slow
 def test_counter_is_equal_everywhere(example):
     counter = example("counter")
     with Mesh(run=0) as mesh:
@@ -66,6 +65,7 @@ def test_counter_is_equal_everywhere(example):
         assert [proc.wait() for proc in procs] == [0, 0, 0]
 
 
+@pytest.mark.quick
 def test_counter_reports_what_is_missing(example):
     counter = example("counter")
     with Mesh(run=0) as mesh:
@@ -124,7 +124,6 @@ def test_a_program_serves_its_numbers_over_http(example):
     assert "jansson" in needed and "microhttpd" not in needed
 
 
-@pytest.mark.slow
 def test_sqlite_database_is_equal_everywhere(example):
     """Also after a crash, and in a new mesh that begins with a backup. Nothing that would differ between the replicas gets
     into the database."""

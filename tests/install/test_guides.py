@@ -56,35 +56,31 @@ def _reader(environment, tmp_path):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.parametrize(
-    "tutorial", ["messages", "c", pytest.param("python", marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("tutorial", ["messages", "c", "python"])
 def test_the_tutorial_works(reader, tutorial):
     with reader:
         reader.follow(f"tutorials/{tutorial}.md")
 
 
 @pytest.mark.limit(120)
+@pytest.mark.quick
 def test_the_guide_to_state_machines_in_c_works(reader):
     with reader:
         reader.follow("guides/state-machine-c.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_state_machines_in_python_works(reader):
     with reader:
         reader.follow("guides/state-machine-python.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_services_works(reader):
     with reader:
         reader.follow("guides/services.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("page", ["timers-and-tasks", "service-data"])
 def test_the_guides_to_work_and_data_of_a_service_work(reader, page):
@@ -92,14 +88,12 @@ def test_the_guides_to_work_and_data_of_a_service_work(reader, page):
         reader.follow(f"guides/{page}.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_changing_a_service_works(reader):
     with reader:
         reader.follow("guides/changing-a-service.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_workers_works(reader):
     with reader:
@@ -123,7 +117,6 @@ def install_node_package(reader):
     shutil.copy(env.BUILD / "sdk/node/zmqnet.node", package)
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_tutorial_in_node_works(reader):
     with reader:
@@ -132,7 +125,6 @@ def test_the_tutorial_in_node_works(reader):
         reader.follow("tutorials/node.md")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_operating_a_service_in_node_works(reader):
     with reader:
@@ -140,14 +132,12 @@ def test_the_guide_to_operating_a_service_in_node_works(reader):
         reader.follow("guides/services-node.md", "Operation")
 
 
-@pytest.mark.slow
 def test_the_guide_to_state_machines_in_node_works(reader):
     with reader:
         install_node_package(reader)
         reader.follow("guides/state-machine-node.md")
 
 
-@pytest.mark.slow
 def test_the_guide_to_watching_works(reader):
     with reader:
         install_node_package(reader)
@@ -163,17 +153,17 @@ def test_the_guide_to_watching_works(reader):
         "corruption",
         "network",
         "replace",
-        *(pytest.param(guide, marks=pytest.mark.slow) for guide in ("backup", "keys", "members")),
+        "backup",
+        "keys",
+        "members",
     ],
 )
-@pytest.mark.slow
 def test_a_guide_works_in_the_sandbox(reader, guide):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow(f"guides/{guide}.md")
 
 
-@pytest.mark.slow
 def test_the_rolling_restart_restarts_each_replica_once(reader):
     with reader:
         reader.follow("guides/sandbox.md")
@@ -184,7 +174,6 @@ def test_the_rolling_restart_restarts_each_replica_once(reader):
         )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("guide", ["production.md", "divergence.md"])
 def test_a_guide_works_with_the_service_in_c(reader, guide):
     with reader:
@@ -192,7 +181,6 @@ def test_a_guide_works_with_the_service_in_c(reader, guide):
         reader.follow(f"guides/{guide}")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "language, page",
     [
@@ -211,7 +199,6 @@ def test_the_guide_to_upgrading_a_program_works(reader, language, page):
         reader.follow("guides/upgrades.md", f"Version 2 in {language}", "Roll it out")
 
 
-@pytest.mark.slow
 def test_the_guide_to_leader_jobs_works(reader):
     with reader:
         reader.follow("guides/state-machine-python.md", "The state machine", "The replica")
@@ -236,7 +223,6 @@ def test_runbook_has_an_entry_for_each_alert():
     )
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_guide_to_testing_works(reader):
     """Also, a program that exits in a callback does not pass."""

@@ -102,6 +102,7 @@ def test_file_is_installed(installed, path):
     assert (installed.prefix / path).stat().st_size > 0
 
 
+@pytest.mark.quick
 def test_manual_has_every_command(installed):
     manual = (installed.prefix / "share/man/man1/zmqnet.1").read_text()
     verbs = run(installed.prefix / "bin/zmqnet", "completion", "words", "--", "").split()
@@ -306,7 +307,6 @@ def test_pkg_config_links_shared_and_static_programs(installed, tmp_path):
     check_consumers(tmp_path, env={"LD_LIBRARY_PATH": str(installed.lib)})
 
 
-@pytest.mark.slow
 def test_cmake_finds_the_package(installed, tmp_path):
     run("cmake", "-S", CONSUMER, "-B", tmp_path, f"-DCMAKE_PREFIX_PATH={installed.prefix}")
     run("cmake", "--build", tmp_path)
@@ -314,7 +314,6 @@ def test_cmake_finds_the_package(installed, tmp_path):
 
 
 @pytest.mark.parametrize("wish, found", [("", 1), ("0.1", 0), ("99", 0), ("COMPONENTS nothing", 0)])
-@pytest.mark.slow
 def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
     (tmp_path / "CMakeLists.txt").write_text(
         f"""
@@ -327,7 +326,6 @@ def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
 
 
 @pytest.mark.limit(300)
-@pytest.mark.slow
 def test_the_library_builds_as_a_meson_subproject(tmp_path):
     """A build takes long, so this one also has LTO, NDEBUG and none of the optional libraries."""
     shutil.copytree(CONSUMER, tmp_path, dirs_exist_ok=True)
@@ -369,7 +367,6 @@ def test_the_library_builds_as_a_meson_subproject(tmp_path):
     assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
 
 
-@pytest.mark.slow
 def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     """The lines that `make install` prints are enough for the compile line; without a peers file the
     program names the file that is missing."""

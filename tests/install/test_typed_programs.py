@@ -59,7 +59,6 @@ def with_unique_imports(program):
     return text
 
 
-@pytest.mark.slow
 @pytest.mark.limit(300)
 def test_programs_pass_mypy(tmp_path):
     programs = {}

@@ -26,7 +26,6 @@ def _language(request):
     return request.param
 
 
-@pytest.mark.slow
 def test_a_client_prints_the_outcome_of_each_replica(language):
     """Healthy, through a REQ and through a DEALER; then with one replica killed."""
     with Mesh() as mesh:
@@ -78,7 +77,6 @@ def test_a_client_appends_to_the_log(language):
         wait_until(lambda: set(texts(log.equal())) == {"grüße"}, 10, "all have the entry")
 
 
-@pytest.mark.slow
 def test_a_client_is_served_only_with_its_key(language):
     """With its key a client is served, and without a key it hears nothing."""
     with Mesh(keyed=True) as mesh:
@@ -113,7 +111,6 @@ def deliveries(done):
     return dict(re.findall(r"^(\w+) +([A-Z_]+)", done.out, re.M))
 
 
-@pytest.mark.slow
 def test_no_answer_is_unknown(language):
     """A message that nobody answers may have happened: said on stderr, with a code of its own."""
     (nobody,) = ports.take(1)

@@ -50,6 +50,7 @@ def deliveries(answer):
     return {delivery.name: outcome.Name(delivery.outcome).lower() for delivery in answer.deliveries}
 
 
+@pytest.mark.quick
 def test_our_client_reaches_the_legacy_replica_through_ours(mixed):
     with mixed.client("bravo") as client:
         for number in range(3):
@@ -113,7 +114,6 @@ def test_legacy_waits_for_a_stopped_replica(mixed):
         assert theirs.recv().message == b"1 acks"
 
 
-@pytest.mark.slow
 def test_slow_legacy_is_asked_once(mixed):
     """It would run a retry again. Others don't wait for it, and afterwards all is as before."""
     with mixed.client("bravo") as client:

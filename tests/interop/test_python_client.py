@@ -4,12 +4,15 @@
 import re
 import sys
 
+import pytest
+
 from support import wire
 from support.env import ROOT
 from support.mesh import Mesh
 from support.proc import run
 
 
+@pytest.mark.quick
 def test_a_client_can_say_hello_ping_and_pin_a_request():
     """Sections 4 and 8: a client learns the incarnation of a replica, pins a request to it, and pings."""
     kinds = wire.proto()

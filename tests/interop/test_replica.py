@@ -38,6 +38,7 @@ def _mixed():
         yield mesh
 
 
+@pytest.mark.quick
 def test_it_answers_our_broadcasts(mixed):
     for number in range(3):
         done = mixed.send(f"message {number}")

@@ -12,6 +12,7 @@ import { sandbox } from "zmqnet/testing";
 import { importInternal } from "./support/scratch.mjs";
 import { command, define, fails, look, rows, withTable } from "./support/scripted.mjs";
 
+// pytest: quick
 test("a value is preserved or refused", () => {
     const box = sandbox(
         define(() => ({ a: null, t: table() }), { commands: { echo: (args) => args } }),
@@ -88,6 +89,7 @@ test("a value is preserved or refused", () => {
         assert.throws(() => box.echo({ value }), /TypeError: args.value.* JSON cannot carry/);
 });
 
+// pytest: quick
 test("an invalid definition is refused with the reason", () => {
     const refuses = (more, text) =>
         assert.throws(() => service({ name: "A", state: () => ({}), ...more }), text);

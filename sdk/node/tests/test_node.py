@@ -168,6 +168,7 @@ def uncommented(*paths):
     return re.sub(r"/\*.*?\*/", "", "".join(path.read_text() for path in paths), flags=re.S)
 
 
+@pytest.mark.quick
 def test_each_public_name_of_c_has_a_counterpart():
     """Each public name of C is used by the addon, and has its counterpart in the types."""
     addon = uncommented(*PACKAGE.glob("addon/*.c"))

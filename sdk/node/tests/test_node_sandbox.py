@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from support import nodejs
 from support.mesh import Mesh
 from support.pages import blocks
@@ -10,6 +12,7 @@ from support.pages import blocks
 pytestmark = nodejs.unsanitized
 
 
+@pytest.mark.quick
 def test_a_failure_changes_nothing_and_says_why():
     program = nodejs.run_alone("sandbox_failures.mjs")
     assert [line[:25] for line in program.err.matching("has grown")] == [

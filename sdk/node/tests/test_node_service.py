@@ -32,6 +32,7 @@ def assert_once_each(results, total):
 # ---- one process ----
 
 
+@pytest.mark.quick
 def test_open_reports_wrong_options_and_copes_with_busy_ports():
     with Mesh(3, run=0) as mesh:
         nodejs.run(

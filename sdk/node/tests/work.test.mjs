@@ -15,6 +15,7 @@ import { fails, look, withTable } from "./support/scripted.mjs";
 
 beforeEach(enterScratchDirectory);
 
+// pytest: quick
 test("timers fire when due, and can be replaced, cancelled and periodic", () => {
     const box = sandbox(
         bells({
@@ -147,6 +148,7 @@ test("tasks are checked, retried, suspended, and kept for a later release", asyn
     );
 });
 
+// pytest: quick
 test("tasks obey their timeout and their concurrency limit", async () => {
     let release,
         reason,

@@ -21,7 +21,7 @@ from support.services import ENVIRONMENT, Services
 from support.wait import wait_until
 
 zmqnet = python.import_package()
-pytestmark = [python.unsanitized, pytest.mark.slow]
+pytestmark = python.unsanitized
 
 EXAMPLE = env.ROOT / "examples/jobs"
 LEASE_SECONDS = "2"

@@ -65,7 +65,6 @@ def command(mesh, *args):
 # ---- a local failure is no result ----
 
 
-@pytest.mark.slow
 def test_only_local_failures_in_apply_stop_a_replica():
     """Its next start applies the entry."""
     alone(
@@ -102,7 +101,6 @@ with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
 
 
 @pytest.mark.parametrize("failure", ["MemoryError", "zmqnet.Stop", "zmqnet.Stop from OSError()"])
-@pytest.mark.slow
 def test_half_an_entry_is_never_saved(failure):
     """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
     alone(
@@ -209,6 +207,7 @@ with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as 
     )
 
 
+@pytest.mark.quick
 def test_the_others_go_on_without_a_stopped_replica():
     with Mesh(run=0) as mesh:
         passes(
@@ -226,7 +225,6 @@ with replica(state=Sum()) as alpha, replica("bravo", state=Sum()), replica("char
         )
 
 
-@pytest.mark.slow
 def test_a_digest_shows_a_difference_without_replies():
     with Mesh(run=0) as mesh:
         passes(
@@ -256,13 +254,12 @@ with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
 @pytest.mark.parametrize(
     "calls, n",
     [
-        pytest.param("client.append_async", 50000, marks=pytest.mark.slow),
-        pytest.param("alpha.append_async", 30000, marks=pytest.mark.slow),
+        ("client.append_async", 50000),
+        ("alpha.append_async", 30000),
         ("client.send_async", 10000),
         ("alpha.read_async", 10000),
     ],
 )
-@pytest.mark.slow
 def test_calls_wait_their_turn(calls, n):
     """Each number is above the library's limit for these calls."""
     alone(
@@ -282,7 +279,6 @@ asyncio.run(main())""",
     )
 
 
-@pytest.mark.slow
 def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
     alone(
@@ -372,9 +368,7 @@ class Polled(Sum):
     [
         ("[client]", 1000),
         ("[alpha]", 1000),
-        pytest.param(
-            "[zmqnet.Client('peers.json') for _ in range(5)]", 2000, marks=pytest.mark.slow
-        ),
+        ("[zmqnet.Client('peers.json') for _ in range(5)]", 2000),
     ],
 )
 def test_waiting_reads_hold_up_no_append(nodes, held):
@@ -393,7 +387,6 @@ with replica(state=Polled()) as alpha:
     )
 
 
-@pytest.mark.slow
 def test_a_query_may_be_overtaken_by_more_calls_than_a_replica_remembers():
     """Regression: its next try was too old, and it ended as Unknown."""
     alone(
@@ -417,6 +410,7 @@ with replica(state=Late()) as alpha:
     )
 
 
+@pytest.mark.quick
 def test_a_snapshot_is_taken_on_request():
     alone(
         HELD
@@ -441,7 +435,6 @@ with replica(state=Held()) as alpha:
     )
 
 
-@pytest.mark.slow
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""
     alone(
@@ -459,7 +452,6 @@ with replica(state=Held()) as alpha:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_clients_beyond_their_quota_wait():
     """Regression: an append that was refused for a while became too old, and ended as Unknown."""
@@ -619,7 +611,6 @@ assert set(outcomes.values()) == {"EDEADLK"}, outcomes"""
     )
 
 
-@pytest.mark.slow
 def test_calls_of_handlers_do_not_wait_behind_their_callers():
     alone(
         """
@@ -1087,7 +1078,6 @@ def test_the_clients_of_the_readme_run():
             assert proc.wait(60) == 0 and said in proc.out.text(), proc.err.text()
 
 
-@pytest.mark.slow
 def test_the_job_of_the_readme_moves_with_a_higher_token():
     def tokens(names):
         return {
@@ -1135,7 +1125,6 @@ with replica(sys.argv[1], state=Bank(), data_dir=sys.argv[1], program="bank", **
 
 
 @pytest.mark.limit(120)
-@pytest.mark.slow
 def test_a_service_goes_through_the_recipes():
     def start(*names, **options):
         for name in names:

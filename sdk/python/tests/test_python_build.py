@@ -48,7 +48,6 @@ def _wheel(tmp_path_factory):
     )
 
 
-@pytest.mark.slow
 def test_a_wheel_carries_our_libraries_and_no_others(wheel, tmp_path):
     """Regression: its copy of libcrypto replaces that of the module ssl, and its tag is false."""
     assert "-py3-none-linux_" in wheel.name
@@ -65,7 +64,6 @@ def test_a_wheel_carries_our_libraries_and_no_others(wheel, tmp_path):
     }
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_pip_installs_all_modules_and_the_command(wheel, tmp_path):
     """Without pydantic, which only the typed layer needs."""
@@ -109,7 +107,6 @@ def test_pip_installs_all_modules_and_the_command(wheel, tmp_path):
         assert Path(f"/proc/{alpha.pid}/exe").readlink() == installed / "zmqnet/bin/zmqnet"
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_the_sdist_has_all_that_meson_needs(tmp_path):
     sdist = run(f"import backend; print(backend.build_sdist({str(tmp_path)!r}))", python.PACKAGE)

@@ -6,6 +6,8 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from support import env, public, python
 
 pytestmark = python.unsanitized
@@ -175,6 +177,7 @@ for path in sys.argv[1:]:
     ).split()
 
 
+@pytest.mark.quick
 def test_every_call_and_option_has_a_counterpart():
     listed = [
         f"zmqnet_{name}" for names in (*COUNTERPARTS.values(), *LEFT_OUT) for name in names.split()

@@ -152,6 +152,7 @@ def test_a_result_of_none_for_an_int_fails_the_command():
         assert program("shop.call(Shop.left, 'tea')") == "0"
 
 
+@pytest.mark.quick
 def test_a_service_begins_with_no_set_up():
     with Mesh(run=0) as mesh:  # whose peers.json is not named, and so not used
         program = Program(mesh, V1)
@@ -218,6 +219,7 @@ def test_a_service_begins_with_no_set_up():
         )
 
 
+@pytest.mark.quick
 def test_a_service_can_be_called_and_watched_with_asyncio():
     program = (
         HEAD
@@ -370,7 +372,6 @@ def test_a_full_store_refuses_to_grow():
 
 
 @pytest.mark.needs("loop devices")
-@pytest.mark.slow
 def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
     def add(key, timeout=120):
         return program(f"shop.using(key='{key}', timeout={timeout}).call(Shop.add, 'x' * 200_000)")
@@ -515,7 +516,6 @@ with zmqnet.Replica("peers.json", "alpha", state=State(), data_dir="shop.data/lo
         assert files() == before
 
 
-@pytest.mark.slow
 def test_open_says_what_it_waits_for():
     with Mesh(run=0) as mesh:
         assert re.match(
@@ -533,7 +533,6 @@ def test_open_says_what_it_waits_for():
         assert alpha("shop.call(Shop.add, 'tea')") == "1"
 
 
-@pytest.mark.slow
 def test_calls_count_once_through_crashes():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
@@ -555,7 +554,6 @@ def test_calls_count_once_through_crashes():
         )
 
 
-@pytest.mark.slow
 def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
     """The first try kills its replica."""
     source = V1.replace(
@@ -575,7 +573,6 @@ def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
         assert first.proc.wait() == -9
 
 
-@pytest.mark.slow
 def test_a_rolling_deploy_migrates_the_data():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
@@ -632,7 +629,6 @@ def test_a_rolling_deploy_migrates_the_data():
         )
 
 
-@pytest.mark.slow
 def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
@@ -650,7 +646,6 @@ def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
         assert is_healthy(mesh)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["witness", "observer", "none"])
 def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
     indexed = UNRULY.replace(
@@ -674,7 +669,6 @@ def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
             ) and is_healthy(mesh)
 
 
-@pytest.mark.slow
 def test_a_replica_is_not_ready_until_its_migration_has_committed():
     held = (
         V2
@@ -691,7 +685,6 @@ def test_a_replica_is_not_ready_until_its_migration_has_committed():
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 30, "alpha is ready")
 
 
-@pytest.mark.slow
 def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
     with Mesh(run=0) as mesh:
 
@@ -717,7 +710,6 @@ def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
         )
 
 
-@pytest.mark.slow
 def test_the_same_directory_grows_to_three_replicas():
     with Mesh(run=0, keyed=True) as mesh:
         for source in V1, CHANGED:
@@ -735,7 +727,6 @@ def test_the_same_directory_grows_to_three_replicas():
         assert re.match("Error .*bravo", Program(mesh, CHANGED).answer())
 
 
-@pytest.mark.slow
 def test_a_backup_has_the_schema_and_the_keys():
     with Mesh(run=0) as mesh:
         program = Program(mesh, V1)
@@ -804,7 +795,6 @@ async def main() -> None:
 )
 
 
-@pytest.mark.slow
 def test_mypy_checks_arguments_and_results(tmp_path):
     pytest.importorskip("mypy", reason="no mypy here: `make check` installs it")
     (tmp_path / "typed.py").write_text(TYPES)

@@ -80,6 +80,7 @@ def load(tmp_path, lines, cls):
     return data.load_file(str(tmp_path / "file"), cls)
 
 
+@pytest.mark.quick
 def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     def records(store):
         return {key: value for key, value in store.scan(b"", b"\xff") if key not in (b"s", b"r")}
@@ -137,7 +138,6 @@ def test_an_invalid_line_is_named(tmp_path, line, text):
         load(tmp_path, [ADA.encode(), b"", line.encode(errors="surrogateescape")], club(NEW))
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_tools_run_no_work_even_if_the_module_opens_the_service():
     opens = "\nprint('noise')\nclub = zmqnet.open(Club, name='alpha', data_dir='alpha.data')\nclub.while_leading(print)\n"
@@ -182,7 +182,6 @@ def test_tools_run_no_work_even_if_the_module_opens_the_service():
         assert (mesh.dir / "file").read_text() == exported and not (mesh.dir / "has-run").exists()
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_an_interrupted_import_is_invisible_and_can_be_repeated():
     task = '{"type": "task", "call": "mail", "args": {"id": 1}}\n'
@@ -219,7 +218,6 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
         wait_until((mesh.dir / "has-run").exists, 30, "the service runs the imported task")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(900)
 def test_200_000_records_are_the_same_after_an_export_and_an_import():
     def records():

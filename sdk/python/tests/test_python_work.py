@@ -13,7 +13,7 @@ from support.wait import holds_for, wait_until
 from support.web import Web
 
 zmqnet = python.import_package()
-pytestmark = [pytest.mark.slow, pytest.mark.limit(180)]
+pytestmark = [pytest.mark.limit(180)]
 
 BLOCK = "threading.Event().wait()"
 ROTA = (

@@ -84,6 +84,7 @@ def rung(sandbox, seconds, **options):
     return sandbox.call(Bare.look)
 
 
+@pytest.mark.quick
 def test_timers_fire_at_their_times_and_in_order():
     clock = after(
         """
@@ -132,6 +133,7 @@ set_timer("works", 0, Clock.ring, "c")"""
     assert [(item["id"], item["state"]) for item in clock.work()] == [("timer:fails", "suspended")]
 
 
+@pytest.mark.quick
 def test_a_task_keeps_its_id_and_may_call_its_service():
     clock = after(
         "self.ring(enqueue(Clock.send, 2)); enqueue(Clock.send, 3); enqueue(Clock.answer)"

@@ -20,7 +20,6 @@ from support.mesh import Mesh
 from support.wait import holds_for, wait_until
 
 pytestmark = [python.unsanitized, pytest.mark.limit(60)]
-slow = pytest.mark.slow
 
 POLLS_SECONDS = 0.7  # a process that wants the replica tries several times meanwhile, even one that was just forked
 
@@ -296,7 +295,6 @@ for work in keep_ordering, keep_watching:
 )
 
 
-@slow
 def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project):
     def wait_until_all_order(workers):
         before = len(project.notes("acked"))
@@ -341,7 +339,6 @@ def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project
         assert not master.err.matching("Traceback")
 
 
-@slow
 def test_sighup_brings_the_new_code_while_calls_go_on(project):
     acked, is_enough = [], False
 
@@ -366,7 +363,6 @@ def test_sighup_brings_the_new_code_while_calls_go_on(project):
         check_clean_stop(project)
 
 
-@slow
 def test_a_preloading_master_leaves_the_replica_to_its_workers(project):
     with project:
         master = project.gunicorn(FLASK, "-w", "2", "--preload")
@@ -406,7 +402,6 @@ HELD = """
 """
 
 
-@slow
 @pytest.mark.parametrize("options", [(), ("--preload",)], ids=["plain", "preload"])
 def test_gevent_workers_hand_over_the_replica_on_reload(project, options):
     with project:
@@ -454,7 +449,6 @@ def uwsgi(project, *options):
     )
 
 
-@slow
 @pytest.mark.parametrize("options", [(), ("--lazy-apps",)], ids=["preload", "lazy"])
 def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
     def wait_until_accepting(count):
@@ -485,7 +479,6 @@ def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
         check_clean_stop(project)
 
 
-@slow
 def test_uwsgi_without_threads_is_told_what_it_needs(project):
     with project:
         if tuple(
@@ -503,7 +496,6 @@ def test_uwsgi_without_threads_is_told_what_it_needs(project):
 # ---- uvicorn, and Flask's server ----
 
 
-@slow
 @pytest.mark.parametrize("app", [IN_LIFESPAN, AT_TOP_LEVEL], ids=["lifespan", "top_level"])
 def test_another_uvicorn_worker_takes_over_the_replica(project, app):
     with project:
@@ -545,7 +537,6 @@ RELOADERS = {
 }
 
 
-@slow
 @pytest.mark.parametrize("name", RELOADERS)
 def test_a_reloader_runs_the_edited_class(project, name):
     app, command = RELOADERS[name]
@@ -570,7 +561,6 @@ def test_a_reloader_runs_the_edited_class(project, name):
         ]  # the last touch may have caused another reload
 
 
-@slow
 def test_uvicorn_run_in_a_script_that_it_imports_again(project):
     """The process opens twice, and the application has given its task to the second handle."""
     with project:
@@ -583,6 +573,7 @@ def test_uvicorn_run_in_a_script_that_it_imports_again(project):
         check_clean_stop(project)
 
 
+@pytest.mark.quick
 def test_open_leaves_no_signal_handler_and_sigterm_loses_nothing(project):
     with project:
         console = project.console()
@@ -597,7 +588,6 @@ def test_open_leaves_no_signal_handler_and_sigterm_loses_nothing(project):
 # ---- new code and old code ----
 
 
-@slow
 def test_old_code_does_not_take_the_replica_back(project):
     with project:
         old = project.console()
@@ -622,7 +612,6 @@ def test_old_code_does_not_take_the_replica_back(project):
         assert project.console().call("all") == [["a", 1], ["b", 2]]
 
 
-@slow
 def test_new_code_that_fails_to_start_gives_the_replica_back(project):
     with project, socket.create_server(("127.0.0.1", project.port)):
         old = project.console()
@@ -636,7 +625,6 @@ def test_new_code_that_fails_to_start_gives_the_replica_back(project):
         assert old.call("where") == [old.pid, 1] and old.call("all") == [["a", 1]]
 
 
-@slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_new_code_that_gives_up_waiting_gives_the_replica_back(project, number):
     with project:
@@ -700,7 +688,6 @@ if __name__ == "__main__":
 """
 
 
-@slow
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
 def test_the_children_of_a_pool_never_get_the_replica(project, method):
     def is_replica():
@@ -735,7 +722,6 @@ def test_the_children_of_a_pool_never_get_the_replica(project, method):
 # ---- python -m zmqnet serve ----
 
 
-@slow
 def test_serve_runs_the_replica_beside_workers(project):
     with project:
         worker, client = project.console(), project.console(replica=False)
@@ -771,7 +757,6 @@ def test_serve_takes_the_options_and_the_task_of_a_module_that_opens(project):
         assert serve.wait() == 0 and not (project.dir / "shop.data").exists()
 
 
-@slow
 def test_serve_says_what_is_wrong(project):
     with project:
         project.write(
@@ -804,7 +789,6 @@ def test_serve_that_fails_to_start_leaves_the_replica_to_the_workers(project):
 # ---- three replicas ----
 
 
-@slow
 def test_three_replicas_whose_workers_have_only_their_own_key(project):
     def leader():
         """The console whose task runs."""

@@ -3,7 +3,6 @@
 
 import signal
 
-import pytest
 from test_python import PREAMBLE, alone, passes
 
 from support import python
@@ -73,7 +72,6 @@ with replica(state=Sum(), data_dir="data") as alpha:
         )
 
 
-@pytest.mark.slow
 def test_a_fix_ends_a_mark_that_stops_the_log():
     with Mesh(run=0) as mesh:
         passes(
@@ -96,7 +94,6 @@ with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=Sum(), 
         )
 
 
-@pytest.mark.slow
 def test_a_survivor_gives_a_backup_before_its_replay_is_checked():
     with Mesh(2, run=0) as mesh:
         proc = python.start(

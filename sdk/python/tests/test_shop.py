@@ -26,7 +26,7 @@ from support.proc import children
 from support.wait import wait_until
 from support.web import Answer
 
-pytestmark = [python.unsanitized, pytest.mark.slow]
+pytestmark = python.unsanitized
 
 EXAMPLE = env.ROOT / "examples/shop"
 FILES = ("shop.py", "app.py", "index.html")

@@ -105,7 +105,6 @@ def test_each_call_fails_once(log):
     ), done
 
 
-@pytest.mark.slow
 def test_a_silent_named_replica_is_asked_twice():
     """Regression: one late answer failed the backup, with the advice to use -n."""
     with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
@@ -133,7 +132,6 @@ def test_a_corrupt_snapshot_does_not_reach_the_backup(log):
 
 
 @pytest.mark.limit(90)
-@pytest.mark.slow
 def test_an_equal_survivor_takes_over():
     with Log(4) as log:
         log.begin(*log.names)
@@ -151,7 +149,6 @@ def test_an_equal_survivor_takes_over():
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
 
 
-@pytest.mark.slow
 def test_a_backup_from_before_a_restore_does_not_replace_a_later_one():
     with Log(1) as log:
         log.begin("alpha")
@@ -201,6 +198,7 @@ def test_only_a_restored_log_replaces_the_backup_of_another_log():
         assert log.zmqnet("backup", "--force", nightly).code == 0 and nightly.read_bytes() != before
 
 
+@pytest.mark.quick
 def test_several_backups_to_one_file_all_succeed(log):
     backups = [log.spawn_zmqnet("backup", log.dir / "nightly") for _ in range(4)]
     assert [backup.wait(20) for backup in backups] == [0] * 4
@@ -302,6 +300,7 @@ def test_a_link_of_another_user_is_refused(log, make):
         ), done
 
 
+@pytest.mark.quick
 def test_a_file_to_restore_is_checked(log):
     def refusal(name):
         done = log.zmqnet("serve", "-n", "alpha", "--data", "new", "--restore", name)
@@ -337,7 +336,6 @@ def test_a_backup_of_an_earlier_format_is_not_overwritten(log):
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_state_on_disk_that_is_ahead_of_the_wal():
     """As after failed writes, or a quarantine. Regression: the restored log lacks the state, or skips entries."""
     program = env.BUILD / "sqlite-replica"
@@ -394,6 +392,7 @@ def temporaries(log):
     return list(log.dir.glob(".zmqnet-backup-*"))
 
 
+@pytest.mark.quick
 def test_the_call_works_with_keys_and_fails_without_a_leader():
     with Log(keyed=True) as log:
         log.begin(*log.names)
@@ -454,7 +453,6 @@ with zmqnet.Replica("peers.json", name, state=Words(), data_dir=name, on_leaders
 
 
 @python.unsanitized
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_a_backup_does_not_mix_a_new_state_with_overwritten_entries():
     """A deposed leader copies its uncommitted entries for a backup. Before it saves its state, it gets the new leader's snapshot."""

@@ -9,7 +9,7 @@ from support import env, kv
 from support.shards import ShardedMesh, holders, shard_of
 from support.wait import holds_for, wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.limit(120)]
+pytestmark = [pytest.mark.limit(120)]
 
 KEYS = [f"key{i}" for i in range(24)]
 

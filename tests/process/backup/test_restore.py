@@ -3,8 +3,6 @@
 
 import shutil
 
-import pytest
-
 from support import env, kv
 from support.disks import contents
 from support.log import Log
@@ -41,7 +39,6 @@ def refusal(mesh, name, copy):
     return refused.err.text()
 
 
-@pytest.mark.slow
 def test_the_option_stays():
     """Regression: a replica that had joined without the option made one with it advise emptying all directories."""
     with Mesh(run=0) as mesh, kv.Client(mesh) as client:
@@ -75,7 +72,6 @@ def test_the_option_stays():
         says(mesh, "alpha", "was already started from the backup")
 
 
-@pytest.mark.slow
 def test_replace_forbids_a_restore():
     with Mesh(1, run=0) as mesh:
 
@@ -95,7 +91,6 @@ def test_replace_forbids_a_restore():
         says(mesh, "alpha", "a new log begins with the state of the backup")
 
 
-@pytest.mark.slow
 def test_the_survivor_that_knows_most_gives_the_backup():
     with Log(5) as log:
         log.begin(*log.names)

@@ -164,7 +164,6 @@ def test_a_missing_postgresql_is_named(write, monkeypatch):
 
 
 @python.unsanitized
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_the_load_of_jobs_fits_the_example(tmp_path):
     """The load itself fails unless the queue contains every job that the workers have counted."""

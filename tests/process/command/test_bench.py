@@ -80,6 +80,7 @@ def result(bench):
 # ---- the results ----
 
 
+@pytest.mark.quick
 def test_a_run_appends_a_line():
     """The keys and their order are a contract; the first five are those of the legacy program."""
     with Mesh() as mesh:

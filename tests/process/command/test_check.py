@@ -58,6 +58,7 @@ def warnings(path):
 
 
 @pytest.mark.parametrize("content, texts", BAD.values(), ids=BAD)
+@pytest.mark.quick
 def test_a_bad_file_is_refused_with_the_reason(tmp_path, content, texts):
     path = tmp_path / "peers.json"
     path.write_bytes(content if isinstance(content, bytes) else content.encode())

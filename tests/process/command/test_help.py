@@ -30,6 +30,7 @@ def header_version():
     return re.search(r'ZMQNET_VERSION "([^"]+)"', (env.ROOT / "include/zmqnet.h").read_text())[1]
 
 
+@pytest.mark.quick
 def test_help_fits_a_screen():
     done = zmqnet("help")
     assert done.code == 0 and done.err == "", done

@@ -27,6 +27,7 @@ def _mesh():
         yield mesh
 
 
+@pytest.mark.quick
 def test_an_answer_is_printed_as_text_or_json(mesh):
     done = mesh.zmqnet(*QUERY, "get colour")
     assert (done.code, done.out, done.err) == (0, "red\n", "")

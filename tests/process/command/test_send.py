@@ -19,6 +19,7 @@ def outcomes(receipt):
     return {row["name"]: row["outcome"] for row in receipt["peers"]}
 
 
+@pytest.mark.quick
 def test_the_json_receipt_keeps_its_shape():
     """Names, order and types of the fields are a contract."""
     with Mesh() as mesh:
@@ -49,6 +50,7 @@ def test_replicas_unknown_to_the_coordinator_are_named():
         assert one.code == 0 and one.err == "", one
 
 
+@pytest.mark.quick
 def test_the_quorum_decides_when_a_replica_is_dead():
     with Mesh() as mesh:
         mesh.lose("charlie")

@@ -196,6 +196,7 @@ class NotifySocket:
 
 
 @pytest.mark.parametrize("abstract", [False, True], ids=["path", "abstract"])
+@pytest.mark.quick
 def test_service_manager_is_notified_of_readiness(abstract):
     with Mesh(run=0) as mesh:
         manager = NotifySocket(mesh.dir, abstract)

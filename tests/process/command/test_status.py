@@ -86,7 +86,6 @@ def test_the_view_of_a_replica_describes_each_peer():
             assert peers[name]["rtt_us"] > 0
 
 
-@pytest.mark.slow
 def test_view_for_people_fits_a_terminal():
     """A healthy, a stopped and a dead peer; the counters are in a second table."""
     with Mesh() as mesh:
@@ -129,6 +128,7 @@ def test_the_text_lists_every_replica():
         assert re.search("^.*charlie.*connection refused.*$", done.out, re.M), done
 
 
+@pytest.mark.quick
 def test_the_json_lists_every_replica():
     with Mesh() as mesh:
         mesh.lose("charlie")
@@ -150,6 +150,7 @@ def test_status_of_a_replica_that_is_not_there():
         assert done.json["ok"] is False and done.json["error"]["exit"] == 6
 
 
+@pytest.mark.quick
 def test_wait_returns_when_the_last_one_is_up():
     with Mesh(run=0) as mesh:
         mesh.start("alpha", "bravo")

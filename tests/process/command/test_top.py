@@ -7,6 +7,8 @@ import pty
 import signal
 import termios
 
+import pytest
+
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -21,6 +23,7 @@ def end(top, number):
     assert top.wait() in (128 + number, -number)
 
 
+@pytest.mark.quick
 def test_top_shows_the_rates_of_all_replicas():
     with Mesh() as mesh:
         top = mesh.spawn_zmqnet("top")

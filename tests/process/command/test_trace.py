@@ -4,6 +4,8 @@
 import json
 import re
 
+import pytest
+
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -26,6 +28,7 @@ def in_order(steps, *expected):
     assert places == sorted(places), (steps, expected)
 
 
+@pytest.mark.quick
 def test_each_outcome_is_traced_in_causal_order():
     """An acked, a refused, an unknown and a never-sent delivery; cause comes before effect."""
     with Mesh(obedient=["charlie"]) as mesh:

@@ -41,6 +41,7 @@ def is_gone(pid):
     return not os.path.exists(f"/proc/{pid}")
 
 
+@pytest.mark.quick
 def test_each_line_starts_with_the_name_of_its_replica():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
@@ -167,7 +168,6 @@ def test_child_that_exited_by_itself_is_a_failure():
         assert up.wait() == 1
 
 
-@pytest.mark.slow
 def test_child_that_had_to_be_killed_is_a_failure():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
@@ -186,7 +186,6 @@ def stop_with_charlie_paused(up):
     return charlie
 
 
-@pytest.mark.slow
 def test_a_stall_kills_no_child():
     """`up` and a child stall for longer than a child may take to exit, like all processes of a machine that
     sleeps. Afterwards the child exits by itself."""

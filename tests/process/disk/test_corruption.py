@@ -34,6 +34,7 @@ def verdicts(log, path):
     return {file["name"]: file["verdict"] for file in done.json["files"]}
 
 
+@pytest.mark.quick
 def test_inspect_lists_entries_and_reports_corruption():
     long = "two\n" + "x" * 50_000
     with Log(1) as log:
@@ -108,7 +109,6 @@ def test_the_only_member_changes_nothing():
         assert contents(log.dir / "alpha") == before
 
 
-@pytest.mark.slow
 def test_quarantine_lasts_until_the_replica_has_caught_up():
     with log_with("one") as log:
         log.wait_complete()
@@ -128,7 +128,6 @@ def test_quarantine_lasts_until_the_replica_has_caught_up():
 
 @pytest.mark.limit(60)
 @pytest.mark.needs("loop devices")
-@pytest.mark.slow
 def test_quarantine_gives_way_on_a_full_disk():
     """But only while the others have everything."""
     with Log() as log, file_system(log.dir, "bravo") as disk:
@@ -157,7 +156,6 @@ def test_quarantine_gives_way_on_a_full_disk():
 
 
 @pytest.mark.limit(90)
-@pytest.mark.slow
 def test_scrubbing_repairs_every_file_of_every_replica():
     """Regression: nothing, until all replicas restart together, and the log is gone."""
     with Log() as log:
@@ -188,7 +186,6 @@ def test_scrubbing_repairs_every_file_of_every_replica():
 
 
 @pytest.mark.limit(90)
-@pytest.mark.slow
 @pytest.mark.parametrize("found_by", ["start", "scrubbing"])
 def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
     """Regression: it waited for commits of which it no longer hears."""
@@ -219,7 +216,6 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         assert done.code == 0 and (found_by == "start" or " one\n" in done.out), done
 
 
-@pytest.mark.slow
 def test_a_leader_verifies_the_snapshot_that_it_sends():
     """Regression: the snapshot is sent for ever, and the new replica blames its own disk."""
     with log_with("one") as log:
@@ -250,7 +246,6 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
 
 @pytest.mark.limit(60)
 @pytest.mark.parametrize("index", ["same", "later"])
-@pytest.mark.slow
 def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
     with Log() as log:
 
@@ -291,7 +286,6 @@ def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
         log.wait_complete()
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 def test_a_replica_without_a_log_scrubs_too():
     """Regression: `inspect` said for ever that the replica repairs its manifest."""
@@ -314,7 +308,6 @@ def test_a_replica_without_a_log_scrubs_too():
         assert verdicts(log, "bravo") == {"MANIFEST": "valid", "raft/METADATA": "valid"}
 
 
-@pytest.mark.slow
 def test_a_requested_scrub_of_sound_files_says_when_it_is_done():
     with Log(1) as log:
         log.begin("alpha")

@@ -3,8 +3,6 @@
 
 import sys
 
-import pytest
-
 from support import python
 from support.log import Log
 from support.wait import wait_until
@@ -46,7 +44,6 @@ def run(log, *args):
     return wait_until(proc.out.all, 30, "its output")[0]
 
 
-@pytest.mark.slow
 def test_a_start_streams_the_wal():
     with Log(1) as log:
         run(log, 300)
@@ -55,7 +52,6 @@ def test_a_start_streams_the_wal():
         assert grown_mib < 200
 
 
-@pytest.mark.slow
 def test_a_segment_that_goes_bad_before_it_is_applied_stops_the_log():
     with Log(1) as log:
         run(log, 120)

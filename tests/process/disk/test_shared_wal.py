@@ -36,6 +36,7 @@ def begin(log):
         log.kill(name)
 
 
+@pytest.mark.quick
 def test_the_logs_share_a_wal_and_inspect_tells_them_apart():
     with Tally(1) as log:
         begin(log)
@@ -87,7 +88,6 @@ def test_a_removal_is_reported_and_so_is_a_mistyped_one():
         assert removed.code == 2 and "a removed or copied subdirectory" in removed.err, removed
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_a_log_that_is_not_opened_keeps_its_data_and_holds_up_nothing():
     with Tally(1) as log:
@@ -122,7 +122,6 @@ def test_a_log_that_is_not_opened_keeps_its_data_and_holds_up_nothing():
         assert (count(log, "users"), count(log, "..")) == (106, 2)
 
 
-@pytest.mark.slow
 def test_one_log_is_restored_or_begun_anew():
     with Tally() as log:
         begin(log)
@@ -145,7 +144,6 @@ def test_one_log_is_restored_or_begun_anew():
         assert len(list(log.dir.glob("alpha/removed-*-raft-.."))) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 def test_a_quarantine_stays_for_the_log_that_has_missed_it():
     with Tally() as log:
@@ -164,7 +162,6 @@ def test_a_quarantine_stays_for_the_log_that_has_missed_it():
         assert (count(log, "users"), count(log, "..")) == (1, 2)
 
 
-@pytest.mark.slow
 def test_wait_names_the_log_that_cannot_spare_a_member():
     with Tally() as log:
         begin(log)
@@ -178,7 +175,6 @@ def test_wait_names_the_log_that_cannot_spare_a_member():
         )
 
 
-@pytest.mark.slow
 def test_a_lost_subdirectory_comes_back_from_the_others():
     with Tally() as log:
         begin(log)
@@ -191,7 +187,6 @@ def test_a_lost_subdirectory_comes_back_from_the_others():
         assert (count(log, "users"), count(log, "..")) == (1, 2)
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 @pytest.mark.parametrize(
     "lose",

@@ -14,6 +14,7 @@ def has_snapshot(log):
     return list((log.dir / "alpha").glob("raft/snapshot-*"))
 
 
+@pytest.mark.quick
 def test_a_snapshot_covers_the_apply_that_asks_for_it():
     with Tally(1) as log:
         log.run("alpha")
@@ -25,7 +26,6 @@ def test_a_snapshot_covers_the_apply_that_asks_for_it():
         log.prints("alpha", "^load 1 ")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 def test_failing_snapshots_show_their_cause_until_one_succeeds():
     with Tally(1) as log:
@@ -67,7 +67,6 @@ with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
 
 
 @python.unsanitized
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_a_failed_backup_of_a_state_on_disk_leaves_no_problem():
     with Log(1) as log:

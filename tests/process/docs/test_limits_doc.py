@@ -4,6 +4,8 @@
 import re
 import time
 
+import pytest
+
 from support import env
 
 SOURCES = [*env.ROOT.glob("src/**/limits.h"), env.ROOT / "src/disk/files/bootstrap_record.h"]
@@ -178,6 +180,7 @@ def as_documented(spec):
     return f"{value} {unit}".rstrip()
 
 
+@pytest.mark.quick
 def test_the_table_has_the_numbers_of_the_code():
     table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", TABLES, re.M))
     told = {

@@ -38,6 +38,7 @@ def _send(mesh, command, shown):
     return sent.out.split()[1]
 
 
+@pytest.mark.quick
 def test_the_session_in_four_terminals_works_as_shown():
     listed = json.loads((env.ROOT / "peers.json").read_text())["replicas"]
     assert json.loads(re.search(r"```json\n(.*?)```", README, re.S)[1]) == {
@@ -71,7 +72,6 @@ def test_the_receipts_before_and_after_a_kill_are_as_shown():
 
 
 @python.unsanitized
-@pytest.mark.slow
 def test_the_counter_survives_kills():
     program = re.search(r"```python\n(.*?)```", README, re.S)[1]
 

@@ -3,6 +3,8 @@
 
 import re
 
+import pytest
+
 from support import env
 
 SECTION = (env.ROOT / "docs/reference/wire.md").read_text().partition("\n## 13. ")[2]
@@ -25,6 +27,7 @@ def rows(text):
     ]
 
 
+@pytest.mark.quick
 def test_every_raft_message_is_there_with_its_fields():
     def fields(name):
         listed = re.search(rf"\[ZN_RAFT_MSG_{name}\] = {{([^}}]*)}}", source("raft/fields.c"))[1]

@@ -45,6 +45,7 @@ def job_terms(procs):
 
 
 @pytest.mark.limit(90)
+@pytest.mark.quick
 def test_lock_outlives_the_leader_and_then_expires():
     with Mesh(run=0) as mesh:
         procs = {name: start(mesh, "locks-replica", name) for name in mesh.names}
@@ -158,7 +159,6 @@ def test_sqlite_refuses_hostile_statements(database):
 
 
 @pytest.mark.limit(90)
-@pytest.mark.slow
 def test_sqlite_stops_at_a_local_failure_and_tries_again(database):
     mesh, proc = database
     writer = sqlite3.connect(mesh.dir / "alpha" / "state.db", isolation_level=None)

@@ -13,6 +13,7 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 
+@pytest.mark.quick
 def test_a_change_is_seen_at_every_replica_and_after_a_crash():
     """A change at any replica is seen at all others, also after a crash."""
     with Mesh(run=0) as mesh:
@@ -41,7 +42,6 @@ def test_a_change_is_seen_at_every_replica_and_after_a_crash():
 
 
 @pytest.mark.limit(120)
-@pytest.mark.slow
 def test_watch_misses_no_change_or_says_so():
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
         kv.start(mesh, "alpha")
@@ -67,7 +67,6 @@ def test_watch_misses_no_change_or_says_so():
         assert watcher.out.all()[-2:] == ["compacted", "1099"]
 
 
-@pytest.mark.slow
 def test_a_watch_of_a_quiet_name_only_renews_its_cursor():
     """Its answer stays the same while others change, until it needs a later cursor."""
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
@@ -81,7 +80,6 @@ def test_a_watch_of_a_quiet_name_only_renews_its_cursor():
             assert mesh.zmqnet("query", "--json", f"watch quiet {cursor}").json["reply"] == reply
 
 
-@pytest.mark.slow
 def test_the_backup_of_the_last_replica_starts_a_new_mesh():
     """Two of three machines burn down. The last replica gives its backup, without a leader, and a new mesh begins with it
     once all replicas have it. The data directory of the old log has no say there."""
@@ -135,7 +133,6 @@ def test_the_backup_of_the_last_replica_starts_a_new_mesh():
         assert client.ask("get colour") == "blue"
 
 
-@pytest.mark.slow
 def test_a_backup_after_a_power_failure_has_every_write():
     """Regression: all machines lose their power, one comes back, and its backup lacks what was acknowledged
     since the last snapshot, or there is none: "the copy is gone: begin again"."""
@@ -188,13 +185,11 @@ def demo(build):
     return proc.run(env.ROOT / "scripts/demo/kv", "--build", build, "--kills", "2", seconds=30)
 
 
-@pytest.mark.slow
 def test_the_demo_loses_no_write():
     done = demo(env.BUILD)
     assert done.code == 0 and "none lost" in done.out, done
 
 
-@pytest.mark.slow
 def test_demo_finds_a_lost_write(tmp_path):
     """A store that acknowledges the write of 70 and forgets it."""
     kv_dir = env.ROOT / "examples" / "kv"

@@ -153,7 +153,6 @@ def test_simultaneous_broadcasts_are_each_delivered_once(pattern, count):
 
 
 @each_pattern
-@pytest.mark.slow
 def test_a_killed_a_returned_and_a_stopped_replica(pattern):
     with PatternMesh(pattern) as mesh:
         mesh.start(*mesh.names)

@@ -6,6 +6,8 @@ The deliver lines of the replicas show how often a handler ran.
 
 import json
 
+import pytest
+
 from support import wire
 from support.fake import FakeReplica
 from support.load import MAJORITY, take_answers
@@ -25,6 +27,7 @@ def times_delivered(mesh, name, text):
 # ---- killed ----
 
 
+@pytest.mark.quick
 def test_a_peer_killed_during_a_request_is_unknown_at_once():
     """The handler may have run, so the outcome is unknown; the receipt comes at once, not after the
     timeout."""

@@ -4,11 +4,14 @@
 The deliver lines of the replicas show how often a handler ran.
 """
 
+import pytest
+
 from support import wire
 from support.mesh import Mesh
 from support.wait import holds_for
 
 
+@pytest.mark.quick
 def test_a_retry_reaches_a_coordinator_that_starts_late():
     """The legacy program's promise: if the server comes back during retries, the message is handled."""
     with Mesh(run=0) as mesh:

@@ -14,7 +14,6 @@ from support.wait import wait_until
 
 
 @pytest.mark.needs("loop devices")
-@pytest.mark.slow
 def test_a_replica_answers_while_its_file_system_is_frozen():
     """The replica has its log and its output there, and answers all messages meanwhile."""
     with Log() as log, file_system(log.dir) as disk:
@@ -52,7 +51,6 @@ def test_a_replica_answers_while_its_file_system_is_frozen():
 
 
 @pytest.mark.needs("loop devices")
-@pytest.mark.slow
 def test_a_replica_catches_up_when_its_full_disk_has_space():
     """Entries wait at the replica with the full disk, and come when there is space again."""
     with Log() as log, file_system(log.dir) as disk:
@@ -98,7 +96,6 @@ def test_a_replica_catches_up_when_its_full_disk_has_space():
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("count", (1, 3))
 def test_a_removed_data_dir_loses_no_entry(count):
@@ -128,7 +125,6 @@ def test_a_removed_data_dir_loses_no_entry(count):
         assert not any(log.procs[name].err.matching("quarantined|is stale") for name in log.names)
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_apply_stops_while_memory_holds_the_last_copy():
     with Tally(1) as log:
@@ -148,7 +144,6 @@ def test_apply_stops_while_memory_holds_the_last_copy():
 
 @pytest.mark.needs("loop devices")
 @pytest.mark.parametrize("sick", SICK)
-@pytest.mark.slow
 def test_a_leader_with_a_failing_disk_transfers_leadership(sick):
     """The other two commit without it. The leader transfers leadership before its log in memory is full, and all writes go on."""
     with Log() as log, contextlib.ExitStack() as stack:
@@ -181,7 +176,6 @@ def test_a_leader_with_a_failing_disk_transfers_leadership(sick):
 
 
 @pytest.mark.needs("loop devices")
-@pytest.mark.slow
 def test_compaction_keeps_a_small_disk_from_filling():
     """Compaction runs early enough that the WAL never fills the disk."""
     with Log() as log, file_system(log.dir) as disk:
@@ -194,7 +188,6 @@ def test_compaction_keeps_a_small_disk_from_filling():
         assert not bravo.err.matching("log.disk_error|log.recovered")
 
 
-@pytest.mark.slow
 def test_a_slow_callback_delays_no_broadcast():
     """A callback takes a second: other messages and the logs of the others do not wait."""
     with Log() as log:
@@ -215,7 +208,6 @@ def test_a_slow_callback_delays_no_broadcast():
             )
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_ready_again_only_when_a_removed_data_dir_is_whole():
     with Log(1) as log:

@@ -231,7 +231,6 @@ def test_histories_under_faults_are_linearizable(case, program):
 
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", range(8 if FULL else 2))
-@pytest.mark.slow
 def test_histories_during_configuration_changes_are_linearizable(case):
     """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
     draw = random.Random(case)

@@ -78,7 +78,6 @@ FAULTS = {
 @pytest.mark.parametrize(
     "steps, seen", **cases(FAULTS, ["slow drain", "half open", "cut in mid-message"])
 )
-@pytest.mark.slow
 def test_the_mesh_survives_a_link_fault(steps, seen):
     @contextlib.contextmanager
     def fault(mesh):
@@ -93,7 +92,6 @@ def test_the_mesh_survives_a_link_fault(steps, seen):
 
 
 @pytest.mark.limit(90 if FULL else 30)
-@pytest.mark.slow
 def test_a_one_way_partition_affects_only_its_pair():
     """Bytes from charlie to alpha are lost; the way from alpha to charlie is open, and bravo hears
     both."""
@@ -119,7 +117,6 @@ SILENT_S = 2.0  # 500 ms until charlie is pinged, and three timeouts of 500 ms
 
 
 @pytest.mark.limit(90 if FULL else 30)
-@pytest.mark.slow
 def test_a_host_that_dies_silently_is_seen_as_down():
     """kill -9, without FIN, RST or refusal. Two replicas send requests to the dead replica all the
     time, delta never does."""
@@ -147,7 +144,6 @@ def test_a_host_that_dies_silently_is_seen_as_down():
 
 
 @pytest.mark.parametrize("large", ["body", "reply"])
-@pytest.mark.slow
 def test_a_large_message_on_a_slow_link_keeps_the_connection(large):
     """It takes four seconds, and pings or their answers wait behind it for longer than the timeout.
     The connection stays, and the request succeeds."""
@@ -164,7 +160,6 @@ def test_a_large_message_on_a_slow_link_keeps_the_connection(large):
         mesh.finish()
 
 
-@pytest.mark.slow
 def test_a_proxy_that_takes_a_large_body_at_once():
     """Its client has sent all of it long before the replica has read it, and hears of no answer for five
     seconds. It does not begin again on another connection."""
@@ -182,7 +177,6 @@ def test_a_proxy_that_takes_a_large_body_at_once():
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_crossed_large_replies_arrive_on_slow_links():
     """Two replies each way, of more than a second each. A replica that is busy sending must not
     give up the reply on its way from the other replica."""
@@ -203,7 +197,6 @@ def test_crossed_large_replies_arrive_on_slow_links():
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.parametrize("seed", range(1, 6 if FULL else 2))
-@pytest.mark.slow
 def test_the_mesh_survives_random_link_faults(seed):
     """Faults of charlie's links, one after the other; seed N always gives the same faults."""
 
@@ -218,6 +211,7 @@ def test_the_mesh_survives_random_link_faults(seed):
         survive(mesh, fault)
 
 
+@pytest.mark.quick
 def test_dropped_connections_are_dialled_again_with_backoff():
     """charlie's port accepts and closes connections again and again, and alpha and charlie wait before they dial
     again. Afterwards they connect within the longest back-off."""

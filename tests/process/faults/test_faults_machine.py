@@ -59,7 +59,6 @@ def all_answer(mesh):
 
 @pytest.mark.alone
 @pytest.mark.limit(OVERLOAD_S + 60)
-@pytest.mark.slow
 def test_an_overloaded_machine_makes_nobody_down():
     """Four busy processes for each core beside five replicas. No replica seems down to another, and
     each answer is true."""
@@ -134,7 +133,6 @@ class Turns:
 
 
 @pytest.mark.limit(150 if FULL else 40)
-@pytest.mark.slow
 def test_majority_is_as_fast_with_one_of_five_stopped():
     """From the moment of the stop: while the replica still seems up and gets requests, and after it
     is down."""

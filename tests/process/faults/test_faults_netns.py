@@ -56,7 +56,6 @@ def test_the_majority_works_during_a_one_way_partition():
         survive(mesh, fault)
 
 
-@pytest.mark.slow
 def test_a_large_body_on_a_slow_link_keeps_the_connection():
     """The client sends the body for four seconds, and a ping waits behind the body. The connection
     stays."""
@@ -110,7 +109,6 @@ def test_large_messages_arrive_when_large_packets_are_lost():
         )
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 def test_the_advice_about_the_mtu_lasts_as_long_as_its_cause():
     with netns.NetnsMesh(2) as mesh:
@@ -146,7 +144,6 @@ def test_the_advice_about_the_mtu_lasts_as_long_as_its_cause():
 
 
 @pytest.mark.limit(90 if FULL else 30)
-@pytest.mark.slow
 def test_a_replica_with_an_unreachable_port_dials_instead():
     """alpha cannot connect to charlie, but charlie can connect to alpha: the pair uses a connection
     dialled by charlie."""

@@ -61,7 +61,6 @@ def test_kill_9_is_noticed_in_an_idle_mesh(count):
             mesh.linked()
 
 
-@pytest.mark.slow
 def test_the_mesh_survives_a_paused_replica():
     """The replica has requests, and gets more until it is down; later it runs the received ones,
     once. The log shows the moment of being down, because frequent status queries would slow the
@@ -170,7 +169,6 @@ def test_a_replica_works_when_its_log_lines_cannot_be_written():
         survive(mesh, stays_up(mesh, come), counted="bad_protobuf", calm=elsewhere(come))
 
 
-@pytest.mark.slow
 def test_a_replica_works_when_its_output_fills_the_disk():
     """The replica reports it and goes on; all acked messages have run, even without a deliver line."""
 
@@ -198,7 +196,6 @@ def test_a_replica_works_when_its_output_fills_the_disk():
 
 
 @pytest.mark.skipif(env.SCALE > 1, reason="sanitizers take memory without end")
-@pytest.mark.slow
 def test_messages_beyond_the_memory_limit_are_dropped():
     """The limit is below the size of all input: messages that do not fit are dropped, and the replica
     goes on."""
@@ -227,7 +224,6 @@ def waiting_at(port):
     return sum(int(fields[4].split(":")[1], 16) for fields in listening)
 
 
-@pytest.mark.slow
 def test_attackers_leave_a_descriptor_for_replicas():
     """Three times as many attackers come as there are descriptors. The oldest give way, and there is
     always a descriptor left for a replica."""
@@ -272,7 +268,6 @@ OUTSIDERS = {
 @pytest.mark.parametrize(
     "come, count, counter", **cases(OUTSIDERS, ["silent", "flood", "malformed", "huge frames"])
 )
-@pytest.mark.slow
 def test_unauthenticated_connections_are_counted_and_survived(come, count, counter):
     """This many attackers come to charlie's port. charlie counts them, and stays up at the other
     replicas."""
@@ -297,7 +292,6 @@ FLOODS = {  # as often their words leave
 
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("flood, count", **cases(FLOODS, ["callers"]))
-@pytest.mark.slow
 def test_a_flood_of_one_client_fails_no_call_of_another(flood, count):
     """One client asks the coordinator of others without a pause. No call of the others fails, and neither does the first
     call of a new client."""

@@ -28,7 +28,6 @@ def roll(mesh, callers, start):
 
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("ordered", [False, True])
-@pytest.mark.slow
 def test_a_rolling_restart_fails_no_call(ordered):
     """ordered: each replica also keeps a replicated log."""
 
@@ -48,7 +47,6 @@ def test_a_rolling_restart_fails_no_call(ordered):
 
 @pytest.mark.limit(120)
 @pytest.mark.needs("git history")
-@pytest.mark.slow
 def test_a_rolling_upgrade_fails_no_call():
     """From an earlier version to this one, while clients of both versions call."""
     old = earlier.root()
@@ -102,6 +100,7 @@ def test_a_log_survives_a_rolling_upgrade_and_downgrade():
 
 
 @pytest.mark.parametrize("sort", ["req", "dealer"])
+@pytest.mark.quick
 def test_clients_of_libzmq_are_answered_or_refused(sort):
     """A replica that exits answers the open request, and refuses a new one at once."""
 
@@ -122,7 +121,6 @@ def test_clients_of_libzmq_are_answered_or_refused(sort):
         assert mesh.procs["alpha"].wait() == 0
 
 
-@pytest.mark.slow
 def test_sigterm_under_load_loses_no_acked_message():
     """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""

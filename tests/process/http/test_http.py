@@ -44,6 +44,7 @@ def mesh_with_web(*served, obedient=(), args=(), count=3):
         yield mesh, web
 
 
+@pytest.mark.quick
 def test_send_returns_the_receipt():
     with mesh_with_web("alpha") as (mesh, web):
         answer = web.post("alpha", "/send", "hello")
@@ -233,7 +234,6 @@ def readiness_during_shutdown():
     return ""
 
 
-@pytest.mark.slow
 def test_not_ready_during_shutdown():
     """A load balancer sees the shutdown. It takes a second, which a busy machine may miss a few times."""
     heard = next(filter(None, (readiness_during_shutdown() for _ in range(5))), "")
@@ -364,7 +364,6 @@ def test_slow_requests_keep_nobody_out():
             assert web.get("alpha", "/livez").code == 200
 
 
-@pytest.mark.slow
 def test_slow_headers_have_a_deadline():
     """Though the server has free slots, and the client goes on sending. The next health check takes its slot."""
     with Mesh(1, run=0) as mesh:

@@ -3,8 +3,6 @@
 
 import re
 
-import pytest
-
 from support.browser import Browser
 from support.mesh import Mesh
 from support.log import Log
@@ -59,7 +57,6 @@ def test_the_page_shows_a_dead_replica_and_sends_a_message():
             )
 
 
-@pytest.mark.slow
 def test_a_dead_replica_does_not_follow():
     """The page says of each replica what it does in the replicated log."""
     with Log() as log:
@@ -128,7 +125,6 @@ def test_a_dead_replica_does_not_follow():
             assert page.complaints() == []
 
 
-@pytest.mark.slow
 def test_a_witness_misses_no_leader():
     """It never knows one, since the members call on it only when one of them is missing."""
     with Log() as log:
@@ -148,7 +144,6 @@ def test_a_witness_misses_no_leader():
             assert page.complaints() == []
 
 
-@pytest.mark.slow
 def test_a_service_refuses_a_message_and_answers_an_append():
     with Services(1, keyed=False) as mesh:
         address = f"localhost:{Web(mesh).port['alpha']}"

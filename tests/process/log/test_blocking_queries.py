@@ -46,6 +46,7 @@ def wait_held(log, name, n):
         wait_until(lambda: client.status().logs[0].held_queries == n, 20, f"{name} holds {n}")
 
 
+@pytest.mark.quick
 def test_a_req_socket_watches():
     with Tally(1) as log:
         log.run("alpha", queries=1)
@@ -93,7 +94,6 @@ def test_a_bad_blocking_query_is_refused():
             assert "LONG_POLL" in wire.log_response(answer).text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault, status", [("cut off", ENOLEADER), ("stuck", ENOLEADER), ("stopped", EAPPLY)]
 )

@@ -34,6 +34,7 @@ def test_a_message_that_is_too_large_is_reported_with_its_size(command, size, sa
         ), done
 
 
+@pytest.mark.quick
 def test_an_append_prints_its_receipt_and_is_applied():
     with Log() as log:
         log.begin(*log.names)
@@ -75,7 +76,6 @@ def views_at_rest(log, web):
     return (after[1], human.out, metrics) if after and before[0] == after[0] else None
 
 
-@pytest.mark.slow
 def test_status_shows_the_leader_and_the_progress_of_each_replica():
     """Every view has the leader and how far each replica is; a mesh without a log has none of it."""
     with Log() as log:
@@ -151,7 +151,6 @@ def applied_under(up, names):
     return lines[0] if lines.count(lines[0]) == len(lines) else []
 
 
-@pytest.mark.slow
 def test_acknowledged_entries_survive_a_kill_of_all_replicas():
     """What was acknowledged is there after a new start, in the same order everywhere."""
     with Log() as log:
@@ -186,6 +185,7 @@ def test_acknowledged_entries_survive_a_kill_of_all_replicas():
         assert up.wait() == 0
 
 
+@pytest.mark.quick
 def test_an_append_fails_without_a_majority():
     with log_with("one") as log:
         log.lose("bravo")
@@ -201,7 +201,6 @@ def test_an_append_fails_without_a_majority():
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent
 
 
-@pytest.mark.slow
 def test_flood_of_appends_starves_nobody():
     """While there is no majority, one client has thousands of appends wait whose answers it does not want. The append of
     another one waits too, and is applied when there is a majority."""
@@ -227,7 +226,6 @@ def test_flood_of_appends_starves_nobody():
         assert answer.code == 0, answer
 
 
-@pytest.mark.slow
 def test_appends_avoid_a_partitioned_replica():
     """bravo has other ports for the others, and they have another one for bravo. Clients reach all three."""
     with log_with("first") as log:
@@ -253,7 +251,6 @@ def test_appends_avoid_a_partitioned_replica():
         )
 
 
-@pytest.mark.slow
 def test_a_replica_is_ready_only_while_the_log_has_a_leader():
     """`wait` returns when any one replica may fail. A replica that has caught up stays ready while the log
     has a leader: alone it can serve nobody."""
@@ -287,7 +284,6 @@ def test_a_replica_is_ready_only_while_the_log_has_a_leader():
 
 
 @pytest.mark.parametrize("old_copy", [False, True])
-@pytest.mark.slow
 def test_a_replica_that_lost_its_data_dir_catches_up(old_copy):
     """With a stale data directory from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
@@ -310,7 +306,6 @@ def test_a_replica_that_lost_its_data_dir_catches_up(old_copy):
         assert log.append("three", "-t", "20s").code == 0
 
 
-@pytest.mark.slow
 def test_status_explains_two_lost_data_dirs():
     """Regression: no leader for ever, and no reason."""
     with log_with("one") as log:
@@ -333,7 +328,6 @@ def test_status_explains_two_lost_data_dirs():
         assert log.append("two", "-t", "20s").code == 0
 
 
-@pytest.mark.slow
 def test_a_corrupt_file_is_quarantined_and_the_data_is_sent_again():
     """Regression: the replica does not start, and asks for a new data directory. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
@@ -379,7 +373,6 @@ def test_a_log_returns_with_its_missing_volumes():
         log.wait_complete()
 
 
-@pytest.mark.slow
 def test_a_copy_for_staging_never_supersedes_its_original():
     with log_with("one") as log:
 
@@ -414,7 +407,6 @@ def test_a_copy_for_staging_never_supersedes_its_original():
         wait_until(lambda: log.append("two", via="bravo").code == 0, 30, "the original serves")
 
 
-@pytest.mark.slow
 def test_the_entries_of_another_log_never_mix_in(tmp_path):
     """Two meshes may have the same names. Their entries never mix."""
     with log_with("other") as other:

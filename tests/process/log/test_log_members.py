@@ -33,7 +33,6 @@ def members(log):
     return [member["name"] for member in view["logs"][0]["members"] if member["role"] == "member"]
 
 
-@pytest.mark.slow
 def test_each_entry_is_applied_once():
     """While three replicas become five with one edit, and three again."""
     ends = threading.Event()
@@ -55,7 +54,6 @@ def test_each_entry_is_applied_once():
         assert sorted(line.split()[2] for line in applied) == ids
 
 
-@pytest.mark.slow
 def test_whatever_blocks_a_configuration_change_is_named():
     """A file on one machine alone changes nothing, nor does a new replica that does not run, or runs without a log. All
     are named."""
@@ -85,7 +83,6 @@ def test_whatever_blocks_a_configuration_change_is_named():
         assert log.append("three").code == 0
 
 
-@pytest.mark.slow
 def test_roles_and_leadership_follow_the_peers_file():
     """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and transfers leadership, as the file wishes.
     An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever.
@@ -123,7 +120,6 @@ def test_roles_and_leadership_follow_the_peers_file():
         assert members(log) == ["alpha", "bravo", "charlie"]
 
 
-@pytest.mark.slow
 def test_members_can_be_added_and_removed_with_keys():
     """The list of members has their keys, so that they connect to a new one whose key their own files lack."""
     with Log(4, keyed=True) as log:
@@ -142,7 +138,6 @@ def test_members_can_be_added_and_removed_with_keys():
 
 
 @pytest.mark.parametrize("change", [grow_and_shrink, replace_each_machine])
-@pytest.mark.slow
 def test_no_append_fails(change):
     """Of 16 clients, while the members change."""
     with BusyLog(1024 if FULL else 1) as log:
@@ -150,7 +145,6 @@ def test_no_append_fails(change):
             change(log)
 
 
-@pytest.mark.slow
 def test_sixteen_logs_share_a_mesh():
     """64 clients append to 16 logs. No append fails when a replica is killed."""
     program = env.BUILD / "bench" / "log_several"
@@ -240,7 +234,6 @@ def test_wait_for_the_members_of_every_log(change, other_file, why):
         )
 
 
-@pytest.mark.slow
 def test_status_names_voters_outside_the_file():
     """Regression: the log waits for a majority of four, and status shows two replicas that run."""
     with Log(4) as log:
@@ -292,7 +285,6 @@ def test_reload_refuses_a_file_that_keeps_no_member():
         log.wait_complete()
 
 
-@pytest.mark.slow
 def test_a_renamed_member_keeps_its_key():
     """Regression: the others took the key for that of the former name, and the new one never joined."""
     with Log(4, keyed=True) as log:
@@ -308,7 +300,6 @@ def test_a_renamed_member_keeps_its_key():
 
 
 @pytest.mark.parametrize("keyed", [False, True])
-@pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(keyed):
     """Regression: after a power loss it refused to, though its removal needed its vote."""
     with Log(4, keyed=keyed) as log:
@@ -326,7 +317,6 @@ def test_a_member_starts_with_the_file_that_removes_it(keyed):
         assert members(log) == ["alpha", "bravo"]
 
 
-@pytest.mark.slow
 def test_a_former_member_has_no_unlisted_members():
     """delta hears of no change after it has left. It would accept the key of echo for good, and forward its appends."""
     with Log(5, keyed=True) as log:
@@ -344,6 +334,7 @@ def test_a_former_member_has_no_unlisted_members():
         assert "unlisted" not in log.view("delta")
 
 
+@pytest.mark.quick
 def test_an_unlisted_member_is_named():
     """The log cannot remove bravo without its vote, and so accepts its key."""
     with Log(2, keyed=True) as log:

@@ -12,6 +12,7 @@ from support.log import Log, Tally
 from support.wait import wait_until
 
 
+@pytest.mark.quick
 def test_several_logs_need_a_name():
     with Tally(1) as log:
         log.run("alpha", log="users", second_log="paris")
@@ -53,7 +54,6 @@ def test_a_log_without_clients_serves_its_operator():
         assert not log.applied("alpha")
 
 
-@pytest.mark.slow
 def test_status_names_who_cannot_apply():
     with Tally() as log:
         log.run("alpha", "bravo")
@@ -69,7 +69,6 @@ def test_status_names_who_cannot_apply():
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_an_upgrade_takes_effect_and_its_backup_restores():
     with Tally() as log:
         log.run(*log.names)
@@ -102,7 +101,6 @@ def test_an_upgrade_takes_effect_and_its_backup_restores():
         assert int(log.prints("alpha", "^apply 2 version=2")[0].split("term=")[1]) >= begun
 
 
-@pytest.mark.slow
 def test_backup_without_a_leader_keeps_the_version_of_each_entry():
     """After its restart alpha has applied nothing, so the backup has all entries in its tail."""
     with Tally(2) as log:
@@ -139,7 +137,6 @@ def test_serve_cannot_join_the_log_of_a_program():
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_a_leader_that_misses_its_removal_is_deposed():
     """Regression: it led for ever, and took the appends of clients whose keys were revoked."""
     with Log() as log:
@@ -160,7 +157,6 @@ def test_a_leader_that_misses_its_removal_is_deposed():
         assert re.search("(alpha|bravo) leads", log.zmqnet("status").out)
 
 
-@pytest.mark.slow
 def test_a_witness_that_runs_serve_takes_part_in_a_restore():
     with Tally() as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
@@ -177,7 +173,6 @@ def test_a_witness_that_runs_serve_takes_part_in_a_restore():
         log.wait_complete()
 
 
-@pytest.mark.slow
 def test_no_log_is_bootstrapped_while_peers_files_differ():
     with Log() as log:
         log.begin("alpha")

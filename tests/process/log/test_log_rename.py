@@ -42,7 +42,6 @@ def wait_renamed(log, name, was):
     "former, order",
     [("delta", ("alpha", "bravo", "charlie")), ("alpha", ("charlie", "alpha", "bravo"))],
 )
-@pytest.mark.slow
 def test_a_renamed_member_grows_to_three(former, order):
     """The others get the snapshot of its clean stop, whose configuration has the former name, and no entry before it."""
     with Tally(4, keyed=True) as solo, Tally(3, keyed=True) as log:
@@ -65,7 +64,6 @@ def test_a_renamed_member_grows_to_three(former, order):
             ] == [["load", "2"], ["apply", "3"]]
 
 
-@pytest.mark.slow
 def test_a_sole_member_changes_its_name_and_port_after_crashes():
     with Log(3) as log:
         last = None
@@ -106,7 +104,6 @@ def assert_nobody_has_led(log):
 
 
 @pytest.mark.parametrize("strays", [("bravo",), ("bravo", "charlie")], ids=len)
-@pytest.mark.slow
 def test_only_one_replica_may_bring_a_directory(strays):
     """A stray one neither leads its own log, nor recruits the empty replica, nor makes the right one stop."""
     with Log(4) as log:
@@ -151,7 +148,6 @@ def test_only_one_replica_may_bring_a_directory(strays):
 
 
 @pytest.mark.parametrize("role", ["member", "observer"])
-@pytest.mark.slow
 def test_no_other_directory_is_renamed(role):
     with Tally(3) as log:
         log.keep("alpha", "bravo")
@@ -168,6 +164,7 @@ def test_no_other_directory_is_renamed(role):
             shutil.rmtree(log.dir / "charlie")
 
 
+@pytest.mark.quick
 def test_a_sole_member_is_renamed_only_to_a_member_of_the_same_program():
     with Tally(2) as log:
         log.keep("alpha")

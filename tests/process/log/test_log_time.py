@@ -65,7 +65,6 @@ class Clocks(Tally):
 
 
 @pytest.mark.parametrize("wrong", [1970, 2100])
-@pytest.mark.slow
 def test_one_wrong_clock_changes_nothing(wrong):
     with Clocks(wrong, RIGHT, RIGHT) as log:
         log.run(*log.names)
@@ -89,7 +88,6 @@ def test_one_wrong_clock_changes_nothing(wrong):
         assert times[0] < times[-1]
 
 
-@pytest.mark.slow
 def test_the_clock_of_an_idle_witness_counts():
     with Clocks(RIGHT, RIGHT, 2100) as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
@@ -102,7 +100,6 @@ def test_the_clock_of_an_idle_witness_counts():
         assert year_of(log.stamp("alpha", "bravo")) == RIGHT
 
 
-@pytest.mark.slow
 def test_the_time_stands_still_until_a_restore():
     with Clocks(2100) as log:
         log.run("alpha")
@@ -123,7 +120,6 @@ def test_the_time_stands_still_until_a_restore():
         assert year_of(log.stamp()) == RIGHT
 
 
-@pytest.mark.slow
 def test_the_tail_of_a_backup_keeps_its_times():
     with Clocks(2100, 2200) as log:
         log.run(*log.names)

@@ -71,6 +71,7 @@ def records_in(backup):
 
 
 @pytest.mark.parametrize("variables", [{}, {"IN_LOOP": 1}], ids=["thread", "loop"])
+@pytest.mark.quick
 def test_only_the_leader_executes_and_a_refusal_changes_nothing(variables):
     with Records(**variables) as mesh:
         mesh.begin()
@@ -104,7 +105,6 @@ def test_a_write_above_a_limit_aborts_the_transaction_and_says_why():
         assert mesh.query("count long") == "1"
 
 
-@pytest.mark.slow
 @pytest.mark.limit(300)
 def test_a_transaction_of_256_mib_is_all_or_nothing_when_its_leader_dies():
     with Records() as mesh:
@@ -127,7 +127,6 @@ def test_a_transaction_of_256_mib_is_all_or_nothing_when_its_leader_dies():
         assert [mesh.query("count big", via=name) for name in mesh.names] == ["4096"] * 3
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_a_slow_transaction_commits_while_the_followers_answer_queries():
     with Records() as mesh:
@@ -142,7 +141,6 @@ def test_a_slow_transaction_commits_while_the_followers_answer_queries():
         assert mesh.query("get slept") == "8000"
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_a_leader_resigns_once_its_callback_has_outlasted_the_caller():
     with Records() as mesh:
@@ -227,7 +225,6 @@ def test_the_default_limit_is_a_fifth_of_the_memory():
         assert 0 < mesh.log("alpha")["records_bytes_max"] <= 1024 * MIB // 5
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(bool(env.sanitizers()), reason="a sanitizer needs terabytes of address space")
 def test_a_leader_without_memory_for_the_entries_aborts_the_transaction():
     """The records and the encoded writes fit into the memory, but their copy in the entries does not."""
@@ -343,7 +340,6 @@ def test_a_log_refuses_a_program_of_the_other_kind():
         )
 
 
-@pytest.mark.slow
 @pytest.mark.limit(180)
 def test_shards_share_the_limit_and_move_with_their_records():
     with ShardedMesh(4, shards=4) as mesh:

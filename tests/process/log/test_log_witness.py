@@ -29,6 +29,7 @@ class Pair(Log):
         return "bravo" if name == "alpha" else "alpha"
 
 
+@pytest.mark.quick
 def test_either_machine_may_fail():
     """What one machine missed comes from the other one, which then may fail."""
     with Pair() as log:
@@ -46,7 +47,6 @@ def test_either_machine_may_fail():
         assert log.append("through the witness", via="charlie").code == 0
 
 
-@pytest.mark.slow
 def test_a_backup_comes_from_one_machine():
     """The witness forwarded each chunk by itself, so a backup could mix the chunks of two machines."""
     with Pair() as log:
@@ -60,7 +60,6 @@ def test_a_backup_comes_from_one_machine():
             assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
 
 
-@pytest.mark.slow
 def test_a_former_member_is_ready_but_gives_no_backup():
     """Its old state must not replace a good backup. And its /readyz failed for good, though it served its clients."""
     with log_with("old") as log:
@@ -80,7 +79,6 @@ def test_a_former_member_is_ready_but_gives_no_backup():
         )
 
 
-@pytest.mark.slow
 def test_the_witness_hears_nothing():
     """While both machines are well, the witness only gets pings, and the queries of this test."""
     with Pair() as log:
@@ -97,7 +95,6 @@ def test_the_witness_hears_nothing():
         wait_until(is_quiet, 60, "appends do not reach the witness")
 
 
-@pytest.mark.slow
 def test_a_member_becomes_the_witness():
     """Regression: after a restart of the witness, `wait` waits in vain until the leader restarts, too. And a
     witness that takes half a core, because it tries for ever to remove the files that it had as a member. And a founder
@@ -125,7 +122,6 @@ def test_a_member_becomes_the_witness():
         assert re.search(r"alpha +\d+ +- .* ready, witness", log.zmqnet("status").out)
 
 
-@pytest.mark.slow
 def test_missing_entries_are_named():
     """The only machine with the last entries is away: the log waits for it, and status says for which entries."""
     with Pair() as log:
@@ -147,7 +143,6 @@ def test_missing_entries_are_named():
 
 
 @pytest.mark.parametrize("dead", ["witness", "member"])
-@pytest.mark.slow
 def test_a_witness_replaces_a_dead_voter(dead):
     """Regression: the new witness was to join first, which two of four voters cannot commit."""
     with Log(4) as log:

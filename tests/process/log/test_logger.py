@@ -16,7 +16,6 @@ def recorded(log, name, pattern):
     )
 
 
-@pytest.mark.slow
 def test_leaders_members_and_snapshots_are_logged():
     with Log(4) as log:
         log.keep(*log.names[:3])
@@ -63,7 +62,6 @@ def test_leaders_members_and_snapshots_are_logged():
         recorded(log, stays, r" log.snapshot entry=\d+ bytes=\d+ took_ms=\d+ cause=")
 
 
-@pytest.mark.slow
 def test_the_end_of_a_problem_is_logged():
     with Log(2) as log:
         log.begin(*log.names)
@@ -74,6 +72,7 @@ def test_the_end_of_a_problem_is_logged():
         recorded(log, "alpha", r' log.ready after_ms=\d+ was="it does not know of a leader"')
 
 
+@pytest.mark.quick
 def test_the_metrics_contain_consistent_histograms():
     with Log(1) as log:
         web = Web(log)

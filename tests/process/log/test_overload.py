@@ -21,7 +21,6 @@ def leader_of(log):
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_a_leader_whose_apply_hangs_is_impaired():
     """Regression: the whole log stopped, and nothing said why."""
     with Tally() as log:
@@ -42,6 +41,7 @@ def test_a_leader_whose_apply_hangs_is_impaired():
         log.wait_complete()
 
 
+@pytest.mark.quick
 def test_diff_has_a_quota():
     """Regression: one owner's lookups could take all open calls of the log."""
     with Tally(1) as log:
@@ -96,7 +96,6 @@ def test_backup_gives_up_in_time_and_leaves_nothing():
         assert log.zmqnet("backup", "-t", "60s", "copy").code == 0
 
 
-@pytest.mark.slow
 @pytest.mark.limit(90)
 def test_a_save_that_hangs_is_reported():
     with Tally(1) as log:
@@ -118,7 +117,6 @@ def test_a_save_that_hangs_is_reported():
 
 
 @pytest.mark.limit(60)
-@pytest.mark.slow
 def test_entries_on_one_disk_are_reported():
     with Log() as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
@@ -135,7 +133,6 @@ def test_entries_on_one_disk_are_reported():
         assert "one disk" not in log.zmqnet("status").out
 
 
-@pytest.mark.slow
 def test_one_client_opens_thousands_of_appends():
     """Regression: beyond the queue of one peer, they ended as "never sent"."""
     with Log() as log:
@@ -152,7 +149,6 @@ def test_one_client_opens_thousands_of_appends():
             log.kill(name)
 
 
-@pytest.mark.slow
 @pytest.mark.limit(60)
 def test_an_answer_that_trickles_moves_no_deadline():
     """Regression: each byte began the timeout anew, for a minute."""

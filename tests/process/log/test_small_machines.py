@@ -11,7 +11,7 @@ from support.log import Log
 from support.shards import ShardedMesh
 from support.wait import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.limit(300), python.unsanitized]
+pytestmark = [pytest.mark.limit(300), python.unsanitized]
 
 MEMORY_MIB = 256
 SMALL = [

@@ -120,6 +120,7 @@ def listening(port):
     return found
 
 
+@pytest.mark.quick
 def test_listen_overrides_the_address_in_the_peers_file():
     """For example in a container, where a replica listens at another address or port than in the
     peers file."""

@@ -17,6 +17,7 @@ def legacy(text, **fields):
     return wire.body(type=wire.proto().SINGLE, sender="bravo", message=text.encode(), **fields)
 
 
+@pytest.mark.quick
 def test_legacy_client_learns_of_a_dead_replica():
     with Mesh() as mesh, mesh.client("bravo") as client:
         mesh.lose("charlie")

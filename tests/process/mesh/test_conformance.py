@@ -48,6 +48,7 @@ def deliveries_of(answer):
 
 
 @pytest.mark.parametrize("count", [2, 3, 5, 9])
+@pytest.mark.quick
 def test_every_replica_asks_every_other(count):
     """Each ordered pair, and each replica to all. No replica gets the messages of others."""
     with Mesh(count) as mesh:

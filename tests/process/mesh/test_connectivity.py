@@ -2,6 +2,8 @@
 """The matrix of `status` from every node: partitions, a replica that dies, and a
 false report."""
 
+import pytest
+
 from support import env, ports, wire
 from support.fake import FakeReplica
 from support.load import Load, REST_S
@@ -53,6 +55,7 @@ def wait_for_gossip(mesh, name, who):
         wait_until(told, 5, f"{name} is told by {who} that it reaches all")
 
 
+@pytest.mark.quick
 def test_one_way_partition_is_named_from_any_node():
     """alpha dials bravo at a port where nobody listens, so the pair has no connection. The answers
     of all replicas show the cause, and alpha's own answer shows the port."""

@@ -52,6 +52,7 @@ def embedded(option):
 
 
 @pytest.mark.parametrize("option", ["plain", "save_begin", "apply_in_loop"])
+@pytest.mark.quick
 def test_callbacks_have_the_mask_of_the_thread_that_started_the_node(option):
     with embedded(option) as (mesh, proc, _):
         succeed(mesh, "send", "message")

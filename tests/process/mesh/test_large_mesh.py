@@ -11,7 +11,6 @@ from support.wait import wait_until
 
 
 @pytest.mark.skipif(env.sanitizers() != "", reason="the processes would take gigabytes")
-@pytest.mark.slow
 def test_a_mesh_may_have_more_than_64_replicas():
     with Mesh(66, run=0) as mesh:
         last = mesh.names[-1]

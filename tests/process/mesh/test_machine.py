@@ -49,7 +49,6 @@ def is_served(proc):
     return wait_until(lambda: proc.out.all()[n:], 30, "an answer") == ["served"]
 
 
-@pytest.mark.slow
 def test_lease_does_not_survive_a_suspend():
     with Log(2) as log:
         procs = {name: start(log, READER, name) for name in log.names}

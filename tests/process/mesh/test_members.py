@@ -47,7 +47,6 @@ def check_none_failed(*loads):
         assert not failed, f"{len(failed)} of {len(load.asked())} failed: {failed[:3]}"
 
 
-@pytest.mark.slow
 def test_changes_of_members_under_load_fail_no_call():
     """delta is added, charlie moves to another port, and delta is removed again."""
     with Mesh(4, run=0) as mesh:
@@ -110,6 +109,7 @@ def test_a_replica_that_is_not_accepted_yet_redirects_clients():
         assert not mesh.deliveries("delta")
 
 
+@pytest.mark.quick
 def test_a_replica_moves_to_another_port_without_a_restart():
     """A replica listens at its new address after SIGHUP, and refuses an address where another program listens."""
     with Mesh(3) as mesh:

@@ -13,7 +13,6 @@ MANIFEST = (env.ROOT / "deploy/kubernetes/zmqnet.yml").read_text()
 REQUEST_MIB = int(re.search(r"requests: .*memory: (\d+)Mi", MANIFEST)[1])
 
 
-@pytest.mark.slow
 @pytest.mark.limit(120)
 @python.unsanitized
 @pytest.mark.parametrize(

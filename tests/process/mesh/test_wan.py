@@ -8,7 +8,6 @@ from support.wan import WanMesh
 pytestmark = pytest.mark.needs("emulated lines")
 
 
-@pytest.mark.slow
 def test_commands_and_failover_work_across_a_wan():
     """Some commands took a replica far away for a silent one, and the log had no leader for seconds when one had ended."""
     with WanMesh(300, jitter_ms=20, loss=0.01, run=0) as mesh:

@@ -61,6 +61,7 @@ def test_a_handshake_that_avoids_the_key_is_refused(words, counter):
         mesh.wait_counted("alpha", counter)
 
 
+@pytest.mark.quick
 def test_half_open_handshakes_keep_nobody_out():
     """More than there are slots: a replica that restarts is let in, and so are clients."""
     with attacked() as mesh, attackers.crowd(mesh.port["alpha"], 400, CURVE):
@@ -178,7 +179,6 @@ def test_nothing_can_be_read():
 
 
 @pytest.mark.parametrize("way, every", [("there", 1500), ("back", 600)])
-@pytest.mark.slow
 def test_changed_bytes_never_reach_a_handler(way, every):
     """A frame with a wrong bit costs the connection, and never reaches a handler."""
     with ProxiedMesh(2, keyed=True) as mesh:
@@ -199,7 +199,6 @@ def test_changed_bytes_never_reach_a_handler(way, every):
 # ---- what is shown ----
 
 
-@pytest.mark.slow
 def test_bidi_override_is_escaped():
     """Characters that a terminal obeys are shown as numbers."""
     with Mesh(2, keyed=True) as mesh:
@@ -219,7 +218,6 @@ def test_bidi_override_is_escaped():
             assert bad.code == 2 and not {"\u202e", "\x1b"} & set(bad.out + bad.err), bad
 
 
-@pytest.mark.slow
 def test_rogue_replica_cannot_inject_terminal_escapes():
     """Whatever it says of itself and of others, in any verb that asks for it."""
     text = "\u202e\x1b[2J\nall is well\x9b"

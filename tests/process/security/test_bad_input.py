@@ -86,6 +86,7 @@ def test_garbage_on_the_port_is_counted_and_survived(bytes_):
         wait_until(counted, 5, f"alpha counts one of {bad}")
 
 
+@pytest.mark.quick
 def test_a_port_scan_is_survived():
     """Connections that close without a byte."""
     with Mesh() as mesh, Bystander(mesh):

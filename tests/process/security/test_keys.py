@@ -121,6 +121,7 @@ def test_check_says_whether_keys_are_required():
 # ---- a mesh with keys ----
 
 
+@pytest.mark.quick
 def test_a_keyed_mesh_serves_only_clients_with_a_key():
     """`send` needs no other option, whoever has no key gets nothing, and is counted."""
     with Mesh(keyed=True) as mesh:
@@ -184,6 +185,7 @@ def test_a_libzmq_peer_with_zap_gets_our_hello():
             authenticator.stop()
 
 
+@pytest.mark.quick
 def test_a_wrong_key_is_refused():
     """Exit code 7, and a sentence that says whose key it is."""
     with Mesh(2, keyed=True) as mesh:
@@ -221,7 +223,6 @@ def test_a_wrong_key_is_refused():
         assert wrong.code == 7 and "does not list this key for" in wrong.err, wrong
 
 
-@pytest.mark.slow
 def test_a_client_may_use_the_key_of_a_replica():
     """As the workers of a server have it: they may send at every replica, and are never taken for alpha."""
     with Tally(3, keyed=True) as log:

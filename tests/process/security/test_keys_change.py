@@ -4,6 +4,8 @@
 import json
 import signal
 
+import pytest
+
 from support import wire
 from support.env import DEADLINE_SCALE
 from support.load import Load
@@ -57,6 +59,7 @@ def check_all_acked(load, mesh):
     assert not failed, f"{len(failed)} of {len(load.asked())} failed: {failed[:3]}"
 
 
+@pytest.mark.quick
 def test_key_rotation_fails_no_broadcast():
     """Each replica gets a new key, one after the other."""
     with Mesh(keyed=True) as mesh:

@@ -4,8 +4,6 @@
 import contextlib
 import signal
 
-import pytest
-
 from support import build
 from support.shards import ShardedMesh
 from support.wait import wait_until
@@ -52,7 +50,6 @@ def stop(replica):
     assert replica.wait(90) == 0
 
 
-@pytest.mark.slow
 def test_a_stop_shares_its_forks_and_a_startup_syncs_no_shard():
     with one_replica(256, descriptors=256) as (mesh, replica):
         stop(replica)
@@ -64,7 +61,6 @@ def test_a_stop_shares_its_forks_and_a_startup_syncs_no_shard():
         assert int(lines(mesh.procs["alpha"], "syncs")[0].split()[1]) < 32
 
 
-@pytest.mark.slow
 def test_the_backups_of_all_shards_share_their_forks():
     with one_replica(64) as (mesh, replica):
         done = mesh.zmqnet("backup", "--all", mesh.dir / "backups", seconds=120)
@@ -113,7 +109,6 @@ def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
         mesh.kill("alpha")
 
 
-@pytest.mark.slow
 def test_several_hanging_saves_do_not_cost_the_others_their_closing_snapshots():
     hanging = {0, 1, 2, 3, 4}
     with one_replica(16) as (mesh, replica):
@@ -124,7 +119,6 @@ def test_several_hanging_saves_do_not_cost_the_others_their_closing_snapshots():
         assert set(snapshots(mesh)) == set(range(16)) - hanging
 
 
-@pytest.mark.slow
 def test_the_confirmations_of_a_client_reach_each_shard():
     """The appends to 128 shards end in any order. Snapshots contain the client sessions, so they show what is kept."""
     reply_bytes = 8 << 10
@@ -135,7 +129,6 @@ def test_the_confirmations_of_a_client_reach_each_shard():
         assert 128 <= kept <= 4 * 128
 
 
-@pytest.mark.slow
 def test_the_longest_reply_works_although_it_exceeds_the_part_of_a_shard():
     with one_replica(256, ROUNDS=0, REPLY_BYTES=1 << 20) as (mesh, _):
         for _ in range(2):

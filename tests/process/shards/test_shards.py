@@ -66,6 +66,7 @@ def refusal_of(mesh, name, *args):
 # ---- keys ----
 
 
+@pytest.mark.quick
 def test_a_key_goes_to_the_shard_of_the_documented_hash():
     with ShardedMesh() as mesh:
         begin(mesh)
@@ -94,6 +95,7 @@ def test_a_call_without_a_key_is_told_what_to_do():
         ), sent
 
 
+@pytest.mark.quick
 def test_a_replica_forwards_calls_for_shards_that_it_lacks():
     with ShardedMesh(5, listed=5) as mesh:
         begin(mesh)
@@ -104,7 +106,6 @@ def test_a_replica_forwards_calls_for_shards_that_it_lacks():
         assert read(mesh, "echo") == {"b"}
 
 
-@pytest.mark.slow
 def test_the_status_counts_the_queries_that_shards_hold():
     with ShardedMesh() as mesh:
         begin(mesh)
@@ -158,7 +159,6 @@ def test_the_number_of_shards_never_changes():
 # ---- bootstrap ----
 
 
-@pytest.mark.slow
 def test_a_majority_does_not_bootstrap_the_shards():
     with ShardedMesh() as mesh:
         mesh.run("alpha", "bravo")
@@ -178,7 +178,6 @@ def test_a_majority_does_not_bootstrap_the_shards():
         mesh.settle()
 
 
-@pytest.mark.slow
 def test_new_machines_never_bootstrap_what_silent_ones_hold():
     with ShardedMesh(6) as mesh:
         begin(mesh)
@@ -196,7 +195,6 @@ def test_new_machines_never_bootstrap_what_silent_ones_hold():
 # ---- moves ----
 
 
-@pytest.mark.slow
 def test_shards_move_as_machines_come_and_go_and_no_call_fails():
     with ShardedMesh(6) as mesh:
         begin(mesh)
@@ -221,7 +219,6 @@ def test_shards_move_as_machines_come_and_go_and_no_call_fails():
         assert read(mesh) == {str(rounds)}
 
 
-@pytest.mark.slow
 def test_an_edit_may_drop_all_members_of_a_shard():
     with ShardedMesh(8, listed=4) as mesh:
         begin(mesh)
@@ -235,7 +232,6 @@ def test_an_edit_may_drop_all_members_of_a_shard():
         assert read(mesh) == {"a"}
 
 
-@pytest.mark.slow
 def test_an_edit_has_to_keep_a_machine_that_has_heard_of_the_log():
     with ShardedMesh(6) as mesh:
         begin(mesh)
@@ -247,7 +243,6 @@ def test_an_edit_has_to_keep_a_machine_that_has_heard_of_the_log():
         assert refused.code != 0 and "Keep charlie until" in refused.err, refused
 
 
-@pytest.mark.slow
 def test_dropped_machines_with_the_old_file_are_named():
     with ShardedMesh(5, listed=4, replicas=2) as mesh:
         old = shutil.copy(mesh.path, mesh.dir / "old.json")
@@ -271,7 +266,6 @@ def test_dropped_machines_with_the_old_file_are_named():
         assert read(mesh) == {"a"}
 
 
-@pytest.mark.slow
 def test_of_dropped_machines_that_were_never_met_only_possible_holders_stay_accepted():
     with ShardedMesh(5, listed=5, shards=8, replicas=1) as mesh:
         mesh.rows["echo"]["log"] = "none"
@@ -293,7 +287,6 @@ def test_of_dropped_machines_that_were_never_met_only_possible_holders_stay_acce
         assert read(mesh) == {"a"}
 
 
-@pytest.mark.slow
 def test_a_file_alone_deletes_nothing():
     with ShardedMesh(6) as mesh:
         begin(mesh)
@@ -312,7 +305,6 @@ def test_a_file_alone_deletes_nothing():
         assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
 
 
-@pytest.mark.slow
 def test_a_replica_with_an_empty_directory_gets_its_shards_again():
     with ShardedMesh() as mesh:
         begin(mesh)
@@ -326,7 +318,6 @@ def test_a_replica_with_an_empty_directory_gets_its_shards_again():
         assert read(mesh, "alpha") == {"a"}
 
 
-@pytest.mark.slow
 def test_a_replica_receives_few_shards_at_once():
     with ShardedMesh(shards=64, replicas=1) as mesh:
         begin(mesh)
@@ -343,7 +334,6 @@ def test_a_replica_receives_few_shards_at_once():
         assert read(mesh) == {"a"}
 
 
-@pytest.mark.slow
 def test_a_start_finishes_a_deletion_that_inspect_has_seen():
     with ShardedMesh() as mesh:
         begin(mesh)
@@ -359,7 +349,6 @@ def test_a_start_finishes_a_deletion_that_inspect_has_seen():
         assert read(mesh, "alpha") == {"a"}
 
 
-@pytest.mark.slow
 def test_the_number_of_replicas_may_change():
     with ShardedMesh(5, listed=5) as mesh:
         begin(mesh)
@@ -380,7 +369,6 @@ def back_up_all(mesh):
     return mesh.dir / "backups"
 
 
-@pytest.mark.slow
 def test_all_shards_are_restored_from_a_directory():
     with ShardedMesh(5, listed=5) as mesh:
         begin(mesh)
@@ -409,7 +397,6 @@ def test_all_shards_are_restored_from_a_directory():
         ), mistaken
 
 
-@pytest.mark.slow
 def test_an_option_that_is_left_over_restores_no_shard_that_silent_machines_hold():
     with ShardedMesh(7, listed=4) as mesh:
         begin(mesh)
@@ -439,7 +426,6 @@ def test_an_option_that_is_left_over_restores_no_shard_that_silent_machines_hold
         assert read(mesh) == {"b"}
 
 
-@pytest.mark.slow
 def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
     with ShardedMesh(5, listed=5, shards=4) as mesh:
         members = [holders(mesh.shard_name(number), mesh.names) for number in range(mesh.shards)]
@@ -492,7 +478,6 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
         assert read(mesh, keys=kept_keys) == {"b"}
 
 
-@pytest.mark.slow
 def test_a_sound_shard_is_rolled_back_one_replica_at_a_time():
     with ShardedMesh(4, listed=4, shards=4) as mesh:
         begin(mesh)
@@ -510,7 +495,6 @@ def test_a_sound_shard_is_rolled_back_one_replica_at_a_time():
         assert read(mesh, keys=set(KEYS) - set(kept_keys)) == {"a"}
 
 
-@pytest.mark.slow
 def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
     with ShardedMesh(shards=64) as mesh:
         begin(mesh)
@@ -600,7 +584,6 @@ def test_a_removed_log_loses_all_its_shards():
         assert mesh.zmqnet("query", "--shard-key", "key0", "get key0").out.strip() == ""
 
 
-@pytest.mark.slow
 def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
     with ShardedMesh(4, listed=4, shards=1, replicas=1) as mesh:
         shard = mesh.shard_name(0)
@@ -642,7 +625,6 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
 # ---- idle shards ----
 
 
-@pytest.mark.slow
 def test_an_idle_leader_steps_down_when_its_followers_die():
     with ShardedMesh(shards=64) as mesh:
         begin(mesh)
@@ -654,7 +636,6 @@ def test_an_idle_leader_steps_down_when_its_followers_die():
         wait_until(lambda: mesh.log("alpha")["shards_led"] == 0, 20, "no shard has a leader")
 
 
-@pytest.mark.slow
 def test_the_status_of_idle_shards_follows_a_wrong_clock():
     def set_clock(seconds):
         (mesh.dir / "next.clock").symlink_to(str(seconds))
@@ -683,7 +664,6 @@ def test_the_status_of_idle_shards_follows_a_wrong_clock():
             )
 
 
-@pytest.mark.slow
 def test_shards_hold_no_descriptors_and_few_threads():
     with ShardedMesh(shards=256) as mesh:
         begin(mesh)
@@ -697,7 +677,6 @@ def test_shards_hold_no_descriptors_and_few_threads():
 # ---- the demo ----
 
 
-@pytest.mark.slow
 def test_the_demo_with_shards_loses_no_write():
     done = proc.run(
         env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240

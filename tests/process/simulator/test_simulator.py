@@ -24,7 +24,6 @@ def trace(done):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 3, 4], ids=["variation", "scenario", "drawn"])
 def test_a_printed_plan_is_the_same_run(tmp_path, seed):
     first = simulate("random", "--seed", str(seed))
@@ -35,7 +34,6 @@ def test_a_printed_plan_is_the_same_run(tmp_path, seed):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.slow
 def test_a_failure_is_shrunk(tmp_path):
     """No log commits in time on disks that need 10 s for a sync, whatever else happens."""
     (tmp_path / "plan").write_text(
@@ -69,6 +67,7 @@ def test_a_bad_plan_is_refused(tmp_path, line, word):
 
 
 @pytest.mark.limit(120)
+@pytest.mark.quick
 def test_a_failure_shows_each_replica_and_each_leader(tmp_path):
     """Terms follow each other within milliseconds here. There is no delta, which fails the run."""
     (tmp_path / "plan").write_text(
