@@ -8,7 +8,11 @@ import pytest
 
 from support import env
 
-SOURCES = [*env.ROOT.glob("src/**/limits.h"), env.ROOT / "src/disk/files/bootstrap_record.h"]
+SOURCES = [
+    *env.ROOT.glob("src/**/limits.h"),
+    env.ROOT / "src/base/units.h",
+    env.ROOT / "src/disk/files/bootstrap_record.h",
+]
 LIMITS = "".join(path.read_text() for path in SOURCES)
 HEADER = "".join(
     (env.ROOT / "include" / name).read_text()
