@@ -19,14 +19,14 @@ struct zn_blob {
     uint8_t *data; /* in the same block of memory, which begins with this struct */
 };
 
-/* A copy of the data, with one reference. *out is NULL if `bytes` is 0. Returns 0,
- * ZMQNET_ENOMEM. */
+/* Sets *out to a new blob with one reference and a copy of the data, or to NULL if `bytes` is 0.
+ * Returns 0 or ZMQNET_ENOMEM. */
 int zn_blob_copy(const void *data, size_t bytes, struct zn_blob **out);
 /* An uninitialised blob of `bytes` > 0 bytes; fill it before sharing it. Returns 0,
  * ZMQNET_ENOMEM. */
 int zn_blob_make(size_t bytes, struct zn_blob **out);
 
-/* One more reference; returns its argument. NULL is allowed. */
+/* Adds a reference to the blob, which may be NULL, and returns the blob. */
 static inline struct zn_blob *zn_blob_ref(struct zn_blob *b)
 {
     if (b) {

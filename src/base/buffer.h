@@ -10,7 +10,8 @@
 /* Direct I/O takes whole blocks, in memory that is aligned to them. */
 #define ZN_BLOCK_BYTES 4096u
 
-/* Block-aligned, with a capacity (`max`) of whole blocks. All zero is empty. */
+/* A growable buffer of `n` bytes that is suitable for direct I/O: `data` is block-aligned, and the
+ * capacity (`max`) is a whole number of blocks. A zeroed struct is an empty buffer. */
 struct zn_bytes {
     uint8_t *data;
     size_t n, max;
@@ -26,9 +27,11 @@ struct zn_reader {
 
 static inline size_t zn_reader_left(const struct zn_reader *r) { return (size_t)(r->end - r->at); }
 
-/* Write and read n integers, and advance. The writer must have reserved the space. Reading returns
- * false if the input is too short. */
+/* Writes n little-endian 64-bit integers at *at, and advances *at. The caller must have reserved
+ * the space. */
 void zn_put_all(uint8_t **at, const uint64_t *numbers, size_t n);
+/* Reads n little-endian 64-bit integers, and advances the reader. Returns false if the input is too
+ * short. */
 bool zn_get_all(struct zn_reader *r, uint64_t *numbers, size_t n);
 
 #endif

@@ -34,9 +34,10 @@ struct zn_fair_queue {
     struct zn_fair_item *head, *tail;
     uint64_t bytes;
     uint32_t items_n;
-    struct zn_fair_flow *flows; /* one for each slot of by_owner */
-    uint32_t flows_n;           /* the number of flows that have items */
-    uint32_t fresh, free;       /* the first flow that was never used; the head of the free list */
+    /* the flow of each owner, indexed by the slot that by_owner gives */
+    struct zn_fair_flow *flows;
+    uint32_t flows_n;     /* the number of flows that have items */
+    uint32_t fresh, free; /* the first flow that was never used; the head of the free list */
     struct zn_index by_owner;
 };
 

@@ -18,8 +18,8 @@
 #define ZN_ENDPOINT_MAX (ZN_HOST_MAX + 15)
 /* The longest comma-separated list of names in a status. */
 #define ZN_NAME_LIST_MAX 255
-/* The most replicas that a Raft group tracks, both members and non-members. A set of them must fit
- * in a 64-bit word. */
+/* The most replicas that a Raft group tracks, both members and non-members. The limit lets a set of
+ * these replicas be a 64-bit mask. */
 #define ZN_RAFT_PEERS_MAX 64
 /* The most members in a Raft configuration. */
 #define ZN_RAFT_MEMBERS_MAX (ZN_RAFT_PEERS_MAX - 8)
@@ -33,8 +33,8 @@
 /* The most owners that get their own turn in a fair queue (base/fair_queue.h). Each further owner
  * shares the turn of another owner. */
 #define ZN_FAIR_OWNERS_MAX 1024
-/* The most ranges of confirmed sequence numbers that a client session remembers. The session's
- * caller has the same limit. */
+/* The most ranges of confirmed sequence numbers (base/ranges.h) that a log remembers for one
+ * client. The client keeps at most the same number of ranges. */
 #define ZN_RANGES_MAX 8
 /* The longest name of a sharded log. It leaves room for the suffix in the names of the shards, such
  * as ".1023-of-1024". */

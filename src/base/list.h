@@ -24,7 +24,8 @@ struct zn_list {
     uint32_t head, tail;
 };
 
-/* Where the links of a table's slots are: ZN_CHAIN(table, name of the member). */
+/* Locates the struct zn_links of each slot in a table: `first` is the address of the links of slot
+ * 0, and `step` is the size of a slot. Make one with ZN_CHAIN(table, name of the member). */
 struct zn_chain {
     void *first;
     size_t step;
@@ -41,7 +42,8 @@ static inline struct zn_links *zn_list_links(struct zn_chain chain, uint32_t slo
     return (struct zn_links *)(void *)((char *)chain.first + slot * chain.step);
 }
 
-/* Makes `prev` and `next` neighbours; ZN_LIST_NONE: the end of the list. */
+/* Links the slot `next` directly after the slot `prev`. If `prev` is ZN_LIST_NONE, `next` becomes
+ * the head. If `next` is ZN_LIST_NONE, `prev` becomes the tail. */
 static inline void zn_list_join(struct zn_list *list, struct zn_chain chain, uint32_t prev,
                                 uint32_t next)
 {

@@ -16,7 +16,7 @@ struct zn_logger {
 void zn_logger_write(const struct zn_logger *logger, enum zmqnet_level level, const char *id,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* "debug", "info", "warn" or "error" */
+/* Returns the name of a log level: "debug", "info", "warn" or "error". */
 const char *zn_level_name(enum zmqnet_level level);
 
 #endif

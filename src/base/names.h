@@ -71,7 +71,8 @@ static inline void zn_names_merge(char list[ZN_NAME_LIST_MAX + 1], const char *o
     }
 }
 
-/* For messages: `the log "jobs"`, or `the unnamed log`. */
+/* Names an object in an error message, for example `the log "jobs"`, or `the unnamed log` if the
+ * name is empty. */
 struct zn_name_phrase {
     char text[ZN_NAME_MAX + 32];
 };

@@ -16,7 +16,8 @@ int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 int zn_parse_duration_us(const char *text, uint64_t *out);
 /* Parses a size such as "32", "64K", "1M" or "1G" into bytes. The suffixes are powers of 1024. */
 int zn_parse_size(const char *text, uint64_t *out);
-/* "all", "majority" or a number, as in struct zmqnet_call. */
+/* Parses a quorum, which is "all", "majority" or a number, into a value for the `quorum` of struct
+ * zmqnet_call. */
 int zn_parse_quorum(const char *text, int *out);
 
 /* How many bytes from the start are whole, valid UTF-8 characters: n if all are. */

@@ -23,13 +23,16 @@
 #include "base/rand.h"
 
 #define ZN_QUOTA_HASH_BITS 10
-/* The buckets of the replicas come first, by index. */
+/* The number of quota buckets. Replica i has bucket i, and all other owners are hashed into the
+ * buckets after those of the replicas. */
 #define ZN_QUOTA_BUCKETS (ZN_REPLICAS_MAX + (1 << ZN_QUOTA_HASH_BITS))
 
 struct zn_quotas {
     uint64_t held[ZN_QUOTA_BUCKETS];
     uint64_t total;
-    uint32_t largest, lookups; /* the cache of zn_quota_victim() */
+    /* zn_quota_victim() caches the fullest bucket in `largest`, and counts its searches in
+     * `lookups` to refresh that cache periodically. */
+    uint32_t largest, lookups;
 };
 
 static inline uint32_t zn_quota_bucket(const struct zn_hash *h, uint64_t owner)

@@ -45,14 +45,17 @@ static inline bool zn_ranges_has(const struct zn_ranges *set, uint64_t seq)
  * never try again. An append that is open, or whose outcome is unknown, leaves a gap. All zero is
  * empty. */
 struct zn_confirmations {
-    struct zn_ranges finished; /* the highest ranges */
-    /* The ranges before this position have been sent since they last grew. */
+    /* The finished sequence numbers. If they form too many ranges, only the highest ranges are
+     * kept. */
+    struct zn_ranges finished;
+    /* The position in `finished` of the range that the next append carries. The ranges before it
+     * have been sent to the log since they last grew. */
     uint32_t next;
 };
 
 void zn_confirmations_add(struct zn_confirmations *confirmations, struct zn_range finished);
-/* Returns the range that the next command should carry. Ranges overlap with what earlier commands
- * carried, so little is lost if a command is lost. */
+/* Returns the range of confirmed sequence numbers that the next append should carry to the log. It
+ * overlaps the ranges that earlier appends carried, so a lost append loses few confirmations. */
 struct zn_range zn_confirmations_next(struct zn_confirmations *confirmations);
 
 #endif

@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-#define ZN_ADDRESS_TEXT_MAX 80 /* "[v6%scope]:65535" */
+#define ZN_ADDRESS_TEXT_MAX 80 /* buffer size for the longest form, "[v6%scope]:65535" */
 #define ZN_ADDRESSES_MAX 8     /* addresses per name; further addresses are not tried */
 
 union zn_address {

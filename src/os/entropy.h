@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Bytes from the kernel. */
+/* Fills `out` with random bytes from the kernel. */
 void zn_entropy(void *out, size_t bytes);
 
 /* Returns 64 bits from zn_entropy(), never 0. Used for incarnations, origins and secrets. */

@@ -18,9 +18,9 @@ bool zn_file_is_of_root(const struct stat *file);
 #define ZN_FILE_FAULT_MAX 384
 
 enum zn_file_use {
-    ZN_FILE_SETTINGS, /* everybody may read it */
+    ZN_FILE_SETTINGS, /* a configuration file, which everybody may read */
     ZN_FILE_SECRET,
-    ZN_FILE_DATA_DIR, /* the directory's group may write to it */
+    ZN_FILE_DATA_DIR, /* a data directory, to which its group may write */
 };
 
 /* Checks whether this process may trust an open file. It may not if another user can change the

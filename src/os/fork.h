@@ -23,8 +23,9 @@ unsigned zn_fork_generation(void);
  * preserves errno. */
 void zn_fd_set_clofork(int fd, bool clofork);
 
-/* For a listener whose connections another library accepts and closes: a child closes every TCP
- * socket with this local address. */
+/* Close-on-fork for a listener whose connections another library accepts and closes, so that their
+ * descriptors cannot be flagged. A child of fork() closes every TCP socket whose local address is
+ * `address`. */
 struct zn_clofork_port {
     union zn_address address;
     struct zn_clofork_port *next;

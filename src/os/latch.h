@@ -52,7 +52,8 @@ static inline bool zn_latch_wait_until(struct zn_latch *l, uint64_t until_us)
     return is_open;
 }
 
-/* A blocking call: its completion leaves the result here, and opens the latch. */
+/* Turns an asynchronous call into a blocking one. The caller waits for `latch`, and the completion
+ * callback stores the result with zn_waiter_end(), which opens the latch. */
 struct zn_waiter {
     struct zn_latch latch;
     int rc;

@@ -11,7 +11,8 @@
 #define ZN_POOL_BLOCKED_US (10 * ZN_MS)
 /* How long a single thread of a pool works on a batch of jobs before the other threads help. */
 #define ZN_POOL_HELP_US ZN_MS
-/* Descriptors that can be closed on fork: 16 times Linux's default for fs.nr_open. */
+/* Close-on-fork flags are kept for descriptors below this number, which is 16 times Linux's default
+ * for fs.nr_open. */
 #define ZN_FDS_MAX (1 << 24)
 /* How long fork() waits for another thread to open or close a file. */
 #define ZN_FORK_WAIT_MS 1000

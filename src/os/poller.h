@@ -20,12 +20,15 @@ int zn_poll_readable(int fd, int timeout_ms);
 /* poll() of one descriptor for POLLOUT, without a timeout. */
 int zn_poll_writable(int fd);
 
-/* timerfd_create(); timerfd_settime() to a time of zn_clock_us(), which is not 0. */
+/* timerfd_create(). */
 int zn_timerfd_open(void);
+/* timerfd_settime(): makes the descriptor readable at `at_us`, a time of zn_clock_us() that must
+ * not be 0. */
 int zn_timerfd_set(int fd, uint64_t at_us);
 
-/* eventfd(), readable at once; eventfd_write(). */
+/* eventfd(). The new descriptor is readable at once. */
 int zn_wakeup_open(void);
+/* eventfd_write(): wakes whoever polls the descriptor. */
 int zn_wakeup_send(int fd);
 
 /* pipe2(), read(), write(). */

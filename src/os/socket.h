@@ -18,7 +18,8 @@ struct zn_tcp_info {
     uint32_t retransmits; /* retransmissions of the oldest unacknowledged segment */
     uint32_t unsent_bytes;
     uint64_t acked_bytes; /* the total since the connection started */
-    /* The time since the other side last sent data, and an ACK. */
+    /* The time since the other side last sent data (last_data_ms), and since it last sent an ACK
+     * (last_ack_ms). */
     uint32_t last_data_ms, last_ack_ms;
 };
 

@@ -33,7 +33,9 @@ struct zn_pool {
     uint64_t next_check_us; /* when to check for blocked threads */
     uint64_t next_help_us;  /* when to wake more threads for a batch that is taking long */
     bool is_batching;
-    unsigned batch_n; /* workers for which no thread was woken */
+    /* The number of workers that have joined the pool's queue during the current batch. No thread
+     * has been woken for them yet. */
+    unsigned batch_n;
 
     pthread_mutex_t lock; /* protects the remaining members */
     pthread_cond_t has_work;
@@ -50,8 +52,9 @@ struct zn_worker {
     /* Called in the worker's thread after each job, to tell the loop to take the job. */
     void (*wake)(void *arg);
     void *wake_arg;
-    struct zn_pool *pool;           /* NULL: the worker has its own thread */
-    struct zn_worker *next_in_pool; /* under the pool's lock */
+    struct zn_pool *pool; /* NULL: the worker has its own thread */
+    /* The next worker that waits for one of the pool's threads. Protected by the pool's lock. */
+    struct zn_worker *next_in_pool;
 
     /* Used only by the loop. */
     enum { ZN_WORKER_NEW, ZN_WORKER_STARTED, ZN_WORKER_JOINED } state;
@@ -99,10 +102,11 @@ bool zn_worker_is_this_thread(const struct zn_worker *worker);
 void zn_pool_open(struct zn_pool *pool, const sigset_t *mask, unsigned threads_max);
 /* Closes the pool. Call it after zn_worker_join() has been called for all of the pool's workers. */
 void zn_pool_close(struct zn_pool *pool);
-/* From now until zn_pool_turn(), submitting a job wakes no thread. */
+/* Begins a batch of jobs: until the next zn_pool_turn(), submitting a job wakes no thread. */
 void zn_pool_begin_batch(struct zn_pool *pool);
-/* Starts the batch, and replaces blocked threads. Call it in each turn of the loop, after all jobs
- * were submitted. Returns when it must be called again, or UINT64_MAX. */
+/* Wakes a thread for the jobs submitted since zn_pool_begin_batch(), and starts new threads in
+ * place of blocked ones. Call it in each turn of the loop, after all jobs were submitted. Returns
+ * the time at which it must be called again, or UINT64_MAX. */
 uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us);
 
 #endif

@@ -5,8 +5,10 @@
 #include "zmqnet.h"
 
 struct zn_any_request {
-    int preferred;    /* the index of the replica to ask, as long as it is working; or -1 */
-    uint32_t batch_n; /* as in struct zn_call_spec; the replies go to the call's `progress` */
+    int preferred; /* the index of the replica to ask, as long as it is working; or -1 */
+    /* The number of the program's calls that are batched in this request; 0: not a batch. The
+     * replies to a batch go to the call's `progress` callback. */
+    uint32_t batch_n;
     /* When the program made the call. It is non-zero only if the caller is a task of the loop. The
      * call then starts at once, even if the node is stopping, and may complete before the function
      * returns. */

@@ -12,8 +12,8 @@ struct zn_rate_limit {
     uint32_t n;
 };
 
-/* The time and cause of the last notification of some kind. It is kept to limit the rate of
- * notifications that any remote host can trigger. */
+/* The time and cause of the last notification about a HELLO. Any remote host can send HELLOs, so
+ * this record is kept to limit the rate of such notifications. */
 struct zn_last_notification {
     uint64_t at_us;
     enum zmqnet_cause cause;
@@ -21,7 +21,9 @@ struct zn_last_notification {
 
 struct zn_counts {
     uint64_t at[ZN_COUNTERS_N];
-    uint64_t noted[ZN_COUNTERS_N]; /* the value of each counter in its last log line */
+    /* The value of each counter when it was last logged. The next notification reports the increase
+     * since then. */
+    uint64_t noted[ZN_COUNTERS_N];
     struct zn_rate_limit notifications[ZN_COUNTERS_N];
 };
 
@@ -33,7 +35,8 @@ struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const ch
 struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,
                                   enum zn_kind kind);
 
-/* Counts an event. Returns false if there were already `max` in this second. */
+/* Counts an event against a rate limit. Returns false if `max` events have already been counted in
+ * the current second. */
 bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max);
 /* Counts bad input, with a notification at most once a second. */
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);

@@ -8,8 +8,9 @@
 
 /* Starts a call that this node's own program has made. */
 void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec);
-/* Allocates a slot for a call and starts its timeout. Older calls may be evicted to make room. See
- * zn_call_table_alloc() for `id`. Returns NULL if there is no capacity. */
+/* Allocates a slot for a call and starts its timeout. Older calls may be evicted to make room. If
+ * id.origin is 0, the call is assigned one of this node's own ids. Returns NULL if there is no
+ * capacity. */
 struct zn_call *zn_call_open(struct zn_mesh *m, const struct zn_call_spec *spec,
                              struct zmqnet_id id, uint32_t bucket);
 /* Runs a call from zn_call_open(). If this replica is among the receivers, its own handler runs

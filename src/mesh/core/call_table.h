@@ -13,7 +13,8 @@
 /* A call passes through these states in order, and may be freed in any of them. */
 enum zn_call_state {
     ZN_CALL_FREE,
-    ZN_CALL_SELF, /* our own handler runs; nothing was sent */
+    /* This replica's own handler is running the message. Nothing has been sent to a peer yet. */
+    ZN_CALL_SELF,
     ZN_CALL_OPEN, /* deliveries are in progress */
     /* The call is complete, but is kept for late deliveries (stragglers) or to answer retries. */
     ZN_CALL_REPORTED,
@@ -37,38 +38,51 @@ struct zn_call {
     enum zn_call_state state;
     uint32_t slot, generation;
     uint32_t bucket; /* the quota that the call is charged to */
-    /* The dedup slot of the client's request that the receipt answers; ZN_NONE for a call of this
-     * node's own program. */
+    /* If this replica coordinates the call for a client: the slot of the client's request in the
+     * dedup table, through which the receipt is sent back. ZN_NONE for a call of this node's own
+     * program. */
     uint32_t served;
     struct zmqnet_id id;
     struct zn_call_spec spec; /* owns a reference to the body */
-    int via;                  /* the coordinator; on a client -1 until one is chosen */
+    /* The peer index of the coordinator, the replica that runs the call and writes its receipt. In
+     * a client, -1 until a coordinator is chosen. */
+    int via;
     int status;
-    /* Numbers of deliveries: in total, required for the quorum, acked, and not settled yet. */
+    /* The call's deliveries (one for each receiving replica): `of` is their total, `need` is how
+     * many must be acked for the quorum, `have` is how many are acked, and `pending` is how many
+     * have no outcome yet. */
     uint32_t of, need, have, pending;
     /* The hash of the peers file that listed the call's replicas. */
     uint64_t peers_hash;
     bool refused_by_self;
-    bool ran;     /* client only: a handler has refused the message temporarily */
-    bool follows; /* the user gets another receipt when all deliveries are settled */
-    /* Whether steps are recorded. Not on clients, and not for replica-only channels such as Raft's,
-     * which would flood the trace ring. */
+    /* Client only: a handler has run the message and refused it with a code such as
+     * ZMQNET_CODE_TRY_ANOTHER. The call can then no longer end as NEVER_SENT. */
+    bool ran;
+    /* The receipt was issued while some deliveries were still open, and the program gets a second
+     * receipt when all of them are settled. */
+    bool follows;
+    /* Whether the call's steps are recorded for `zmqnet trace`. False in clients, and for
+     * replica-only channels such as Raft's, which would flood the trace ring. */
     bool traced;
-    bool changed; /* the call is listed in zn_call_table.changed */
-    /* Client only. The unrefused tries are counted in each struct zn_sending instead, because a
-     * declined call must know at which replica to wait. */
+    bool changed; /* The call is in zn_call_table.changed, so zn_quorum_decide() will examine it. */
+    /* Client only: whether an earlier try of the call may have been applied (tries.h).
+     * tries.unrefused_n is not used. Each struct zn_sending counts its own sends and refusals
+     * instead, because a call that one replica has declined must know which other replica may still
+     * answer. */
     struct zn_tries tries;
-    uint32_t query_bytes; /* bytes charged to zn_call_table.queries */
-    size_t reply_bytes;   /* the total length of the replies of all deliveries */
+    /* What zn_mesh_admit_query() has charged to zn_call_table.queries for this call. */
+    uint32_t query_bytes;
+    size_t reply_bytes; /* the total length of the replies of all deliveries */
     /* For a client's call: the client has finished all of its ids up to this seq. */
     uint64_t low_watermark;
     /* The owner of the client's connection; 0 for a call of this node's own program. */
     uint64_t owner;
-    /* The key of the client's connection. It is copied here because other coordinators overwrite
-     * the key in the dedup entry. */
+    /* The public key of the client's connection, abbreviated as in struct zn_caller, so that the
+     * call can be ended if the key is revoked. It is copied here because the same request from
+     * another coordinator overwrites the key in the dedup entry. */
     uint64_t key;
     struct zn_call_clock clock;
-    bool listed; /* the call is in zn_call_table.reported */
+    bool listed; /* The call is in zn_call_table.reported, so it may be evicted to make room. */
     /* Links in zn_call_table.reported, or in the free list (which uses only `next`). */
     struct zn_links links;
 };
@@ -76,14 +90,18 @@ struct zn_call {
 struct zn_call_table {
     struct zn_call *at;
     struct zmqnet_delivery *deliveries; /* one row of zn_mesh.n deliveries for each call */
-    /* The first slot that was never used; the head of the free list. */
+    /* `fresh` is the first slot that was never used, and `free` is the head of the list of freed
+     * slots. */
     uint32_t fresh, free;
-    struct zn_quotas open, complete; /* the numbers of calls without and with a receipt */
-    struct zn_quotas open_bytes;     /* the body bytes of open calls */
+    /* For each quota bucket, `open` counts the calls that have no receipt yet, and `complete`
+     * counts the calls that have a receipt but are still in the table. */
+    struct zn_quotas open, complete;
+    struct zn_quotas open_bytes; /* the body bytes of open calls */
     /* The bytes that zn_mesh_admit_query() has charged for open calls. */
     struct zn_quotas queries;
     uint64_t seq; /* the seq of the last id that this node has assigned */
-    /* How many assigned ids belong to a batch, not counting the first id of each batch. */
+    /* How many assigned ids belong to a batch, not counting the first id of each batch. `seq` minus
+     * batched_n is thus the number of calls made, with each batch counted once (coordinator.c). */
     uint64_t batched_n;
     size_t bytes; /* the total length of all bodies and replies */
     /* Per quota bucket, the evictable calls, oldest first. They are complete, and are kept for
@@ -92,8 +110,9 @@ struct zn_call_table {
     /* The slots of the calls that zn_quorum_decide() must examine, without duplicates. Finished
      * calls are freed only in the next step, because actions point into them. */
     uint32_t changed[ZN_CALLS_MAX], changed_n;
-    /* Maps the low bits of our own seqs to slot + 1; 0: none. A seq that would collide with an
-     * older call is skipped. */
+    /* Finds this node's own calls by id: maps the low bits of a call's seq to its slot plus 1, or
+     * to 0 if there is no such call. A seq whose entry is still used by an older call is never
+     * assigned. */
     uint32_t by_seq[ZN_CALLS_MAX];
     uint64_t low_watermark; /* all of this node's own ids up to this seq are finished */
 };
@@ -130,8 +149,8 @@ uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum);
 void zn_call_table_free_finished(struct zn_mesh *m);
 /* Returns the call that has this node's origin and this seq, or NULL if there is none. */
 struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq);
-/* Returns the token with which this replica's own handler answers the call. Its highest bit is set,
- * which distinguishes it from the tokens of recv_request.c. */
+/* Returns the token with which this replica's own handler answers the call. The token's highest bit
+ * is set, which distinguishes it from the tokens for incoming requests (recv_request.c). */
 uint64_t zn_call_table_token(const struct zn_call *c);
 /* Returns the call for which this replica's handler is running with this token, or NULL. */
 struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token);

@@ -8,7 +8,8 @@
 
 /* The latency of a client's calls through one coordinator. */
 struct zn_route {
-    /* The client's call count when it last used this coordinator; 0: never used. */
+    /* How many calls the client had made when it last chose this coordinator, which tells how old
+     * took_us is; 0: never chosen. */
     uint64_t seq;
     uint64_t took_us; /* the smoothed latency; 0: unknown */
 };

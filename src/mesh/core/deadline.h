@@ -11,7 +11,7 @@ void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c);
 /* Restarts the timeout of the call `id`, because a chunk of its request or reply was transferred on
  * `link`. */
 void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
-/* Settles all open calls. */
+/* Gives up on all unsettled deliveries, as if the deadline of every call had passed. */
 void zn_deadline_expire_all(struct zn_mesh *m);
 /* Settles the open calls that this replica coordinates for clients whose keys were revoked. */
 void zn_deadline_expire_revoked(struct zn_mesh *m, const struct zn_revoked *revoked);

@@ -21,24 +21,34 @@ struct zn_sending {
     enum zn_delivery_state state;
     enum zmqnet_cause cause;
     uint16_t sends;    /* how often the request was sent */
-    uint16_t refusals; /* how many of these attempts were refused before the handler ran */
-    uint16_t rerun;    /* client only: how often the handler refused temporarily */
+    uint16_t refusals; /* how many sends the peer refused before its handler ran */
+    /* Client only: how often this replica's handler has refused the call temporarily. The count is
+     * sent as zn_msg.rerun, so that the replica runs the handler again instead of repeating the
+     * stored refusal. */
+    uint16_t rerun;
     /* The peer refused the request before its handler ran, so it is resent soon. */
     bool not_run;
-    bool unfit; /* client only: the replica said that it cannot coordinate the call */
+    /* Client only: the replica has refused the call, so zn_coordinator_choose() skips it. The flag
+     * is cleared when all replicas are tried again after a back-off, unless unfit_permanently is
+     * set. */
+    bool unfit;
     bool unfit_permanently;
     /* Client only: since the last send, the replica's handler has answered that it did nothing. */
     bool is_declined;
-    /* The outcome that was counted when the call failed over to another coordinator. */
+    /* Client only: the delivery's outcome at this replica when the call left it for another
+     * coordinator. It shows whether this replica may still run the call, and which outcome counter
+     * to correct if the call comes back. */
     enum zmqnet_outcome left;
     /* Idempotent calls only: another incarnation or coordinator may have run the request. */
     bool maybe_ran;
-    /* The peer's incarnation at the first send, to which the delivery is pinned; 0: not sent. */
+    /* The peer's incarnation when the request was first sent; 0: not sent. Retries are addressed to
+     * this incarnation, because a restarted peer has lost its dedup table and would run the request
+     * again. */
     uint64_t incarnation;
     /* When the request was first sent. Before that, and for the delivery to this replica itself,
      * when the call started. */
     uint64_t sent_us;
-    struct zn_links links; /* in zn_peer.deliveries */
+    struct zn_links links; /* links in zn_peer.deliveries */
     struct zn_blob *reply; /* holds the reply of the delivery; NULL: there is none */
 };
 
@@ -53,8 +63,9 @@ void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer);
 /* Resets the delivery to "never sent". Used when the peer is closing, has not run the request, and
  * never will. */
 void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer);
-/* Queues unanswered requests again, except for the legacy program, which would run a request
- * twice. */
+/* Queues the call's unanswered requests to be sent again. With `only_refused`, queues only the
+ * requests that a peer has refused without running them. Nothing is resent to the legacy program,
+ * which would run a request twice. */
 void zn_delivery_retry_all(struct zn_mesh *m, struct zn_call *c, bool only_refused);
 /* Returns whether the call may go to any coordinator: it is a client's call other than a status
  * query, and the client has no fixed coordinator. */
@@ -75,7 +86,8 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause);
 /* Calls zn_delivery_give_up() for each unsettled delivery of the call. */
 void zn_delivery_give_up_all(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause);
-/* Adapts the deliveries to the new state of the peer. */
+/* Updates the open deliveries to a peer after its state has changed. For example, deliveries to a
+ * peer that is gone are settled, or fail over to another coordinator. */
 void zn_delivery_peer_changed(struct zn_mesh *m, int peer);
 
 #endif

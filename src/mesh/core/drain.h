@@ -6,7 +6,8 @@
 #include "base/heap.h"
 #include "mesh/core/mesh.h"
 
-/* Clients that answer PINGs. The drain removes each client that has confirmed our shutdown. */
+/* The connected clients that answer PINGs. A replica announces its shutdown to them in a PING, and
+ * removes each client whose PONG confirms the shutdown. */
 struct zn_drain {
     zn_connection *at; /* indexed by the connection's slot; 0: no client */
     uint32_t n;
@@ -18,7 +19,8 @@ void zn_drain_add_client(struct zn_mesh *m, zn_connection connection);
 /* Removes a client that has answered our PING or has disconnected. */
 void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection);
 void zn_drain_begin(struct zn_mesh *m);
-/* Stops waiting for confirmations. */
+/* Handles the expiry of the drain's timer: stops waiting for peers and clients to confirm our
+ * shutdown. */
 void zn_drain_tick(struct zn_mesh *m);
 
 #endif

@@ -5,7 +5,8 @@
 
 #include "mesh/core/mesh.h"
 
-/* Sends due answers and queued requests, as many as fit into a step. */
+/* Emits SEND actions for due answers and queued requests, as many as the action array of one step
+ * can hold. */
 void zn_flush(struct zn_mesh *m);
 /* Returns whether zn_flush() has more to send right now. */
 bool zn_flush_is_due(const struct zn_mesh *m);

@@ -63,14 +63,17 @@ enum zn_phase {
 
 struct zn_mesh {
     struct zn_mesh_config limits;
-    /* Each replica's index is its slot in `peers` (see zn_peers_place()). */
+    /* The current peers file, rearranged by zn_peers_place() so that each replica's index in it
+     * equals the replica's slot in `peers`. */
     const zmqnet_peers *peer_file;
     struct zn_name *names;
     const char *self_name;
     uint32_t n;         /* the number of peer slots, and so the length of a row of deliveries */
     uint32_t members_n; /* the number of replicas in the peers file */
-    /* While a connected peer has the previous file, a majority is at least intersecting_n replicas.
-     * See reconfigure.c. */
+    /* These two members keep majorities overlapping while a new peers file is rolled out
+     * (reconfigure.c). last_names_hash identifies the replicas of the previous file. As long as a
+     * connected peer reports that hash, a broadcast to a majority needs at least intersecting_n
+     * acks, which overlap every majority of the previous file. */
     uint64_t last_names_hash;
     uint32_t intersecting_n;
     int self, via_only;
@@ -87,13 +90,17 @@ struct zn_mesh {
     size_t out_max;
 
     struct zn_peer peers[ZN_REPLICAS_MAX];
-    /* The connection of each link; 0 unless the link is in the state HELLO_SENT or OPEN. */
+    /* The connection to each peer; 0 unless the peer's link is in the state HELLO_SENT or OPEN. */
     zn_connection link_connections[ZN_REPLICAS_MAX];
-    struct zn_set queued;    /* peers whose queues may contain deliveries */
-    struct zn_set submitted; /* client only: coordinators that were used */
-    /* Client only: until when coordinators may still forward this client's messages. */
+    struct zn_set queued; /* peers whose queues may contain deliveries */
+    /* Client only: the replicas to which this client has sent calls. Each of them gets a BYE when
+     * the client closes. */
+    struct zn_set submitted;
+    /* Client only: until when coordinators may still forward this client's messages. The client's
+     * BYE asks the replicas to remember its ids until then. */
     uint64_t stragglers_until_us;
-    /* Peers that are pinged often, even if the mesh is large. */
+    /* The peers that this replica pings every ZN_WATCH_US. In a large mesh idle peers are pinged
+     * rarely, so each replica watches a few peers to detect their failure quickly. */
     struct zn_set watched;
     /* Peers found to be silent, and not yet reported to the other replicas. */
     struct zn_set silent;
@@ -103,7 +110,7 @@ struct zn_mesh {
     struct zn_dedup dedup;
     struct zn_origins origins;
     struct zn_drain drain;
-    struct zn_trace trace; /* used only by replicas */
+    struct zn_trace trace; /* recent steps of messages, for `zmqnet trace`; only in replicas */
 
     struct zn_counts counts;
     struct zn_last_notification unknown_notified;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* A peer that is the legacy program. */
+/* A peer that is the legacy program, whose messages have no kind and no ids, and which does not
+ * answer pings. */
 #ifndef ZN_MESH_CORE_LEGACY_H
 #define ZN_MESH_CORE_LEGACY_H
 

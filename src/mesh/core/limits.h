@@ -19,7 +19,8 @@
 /* The total bytes of the bodies and replies in the call table. The limit is raised to twice the
  * longest message if that is more. */
 #define ZN_CALL_BYTES_MAX (256u << 20)
-/* The entries and the bytes of the dedup table, which holds running requests and cached replies. */
+/* The most entries and the most bytes in the dedup table, which holds running requests and cached
+ * replies. */
 #define ZN_SERVED_MAX 16384
 #define ZN_SERVED_BYTES_MAX (64u << 20)
 /* The number of callers (origins) that the dedup table remembers. */
@@ -29,8 +30,8 @@
 /* The most table slots that one search examines, for example when it looks for an old slot to
  * reuse. */
 #define ZN_SEARCH_MAX 64
-/* The messages and bytes in the send queue of one peer. The queue always admits a message of the
- * maximum length. */
+/* The most messages and the most bytes in the send queue of one peer. The queue always admits a
+ * message of the maximum length. */
 #define ZN_QUEUE_MESSAGES_MAX 2048
 #define ZN_QUEUE_BYTES_MAX (64u << 20)
 /* A call that needs a peer may wait even though the peer's send queue is full, unless the peer has
@@ -45,11 +46,13 @@
 #define ZN_FAR_MESSAGES 1000
 /* The bytes that a flush sends to one peer before it serves the next peer. */
 #define ZN_FLUSH_BYTES_MAX (256u << 10)
-/* The ping interval. */
+/* The interval between pings to a silent peer from which an answer is due. It is also the shortest
+ * interval between pings to an idle peer. */
 #define ZN_PING_US (500 * ZN_MS)
 /* The total rate of pings of all replicas in an idle mesh. */
 #define ZN_IDLE_PINGS_PER_SECOND 200
-/* In a large mesh, each replica pings ZN_WATCHED peers every ZN_WATCH_US. */
+/* In a large mesh idle peers are pinged rarely. To detect failures quickly nevertheless, each
+ * replica pings ZN_WATCHED chosen peers every ZN_WATCH_US. */
 #define ZN_WATCHED 2
 #define ZN_WATCH_US ZN_SECOND
 /* The time from the first unanswered ping until a peer is suspect, and until it is down. */
@@ -71,7 +74,8 @@
 #define ZN_RETRY_BACKOFF_MAX_US (ZN_SECOND)
 /* The transfer of a long body extends a call's deadline, up to this multiple of its timeout. */
 #define ZN_TIMEOUTS_MAX 10
-/* The fixed charge for each pending append or query of a client, in addition to its body. */
+/* The bytes that each pending append or query of a client counts against the client's quota, in
+ * addition to its body. */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)
 /* The total bytes charged for the unanswered queries of clients. A query is charged like an append.
  * Queries may wait for an append, so they must leave room for appends: they get only half of

@@ -20,8 +20,11 @@ struct zn_hello {
     uint64_t incarnation, number, secret;
     /* The sender is authenticated, by a key or because the HELLO echoes our secret. */
     bool proven;
-    bool closing;          /* the peer is shutting down */
-    uint64_t ping_seq;     /* the seq of our first ping after the HELLO arrived */
+    bool closing; /* the peer is shutting down */
+    /* The seq of our first ping after the HELLO arrived. If the existing connection answers that
+     * ping, the connected peer is alive, and the HELLO is refused as a name clash (rule 5 in
+     * link.c). */
+    uint64_t ping_seq;
     uint32_t failed_dials; /* how many of our dials have failed since the HELLO arrived */
 };
 
@@ -30,7 +33,9 @@ struct zn_link {
     enum zn_link_state state;
     uint64_t secret;        /* our challenge to the peer, sent only to its configured address */
     uint64_t echoed_secret; /* the peer's challenge, which our HELLO echoes */
-    uint64_t number;        /* the number of the last HELLO from the peer's current incarnation */
+    /* The number of the last accepted HELLO from the peer's current incarnation. A HELLO whose
+     * number is not higher is stale, and is ignored. */
+    uint64_t number;
     struct zn_hello waiting;
     /* The seq of the ping that announces our shutdown; 0: not sent, or already answered. */
     uint64_t drain_ping_seq;

@@ -86,8 +86,9 @@ struct zn_call_spec {
     /* For a client's call to any replica: the index of the preferred replica plus 1, or 0 for
      * none. */
     uint32_t preferred;
-    /* For a client's call to any replica: stay with a slow replica, as long as that replica answers
-     * other calls. */
+    /* For a client's call to any replica: do not retry at another replica after an attempt has
+     * timed out, as long as the current replica answers other calls. Under overload, a retry would
+     * only add to the load. */
     bool is_sticky;
     /* For a client's call to any replica; may be NULL. Returns whether a final refusal guarantees
      * that the handler did nothing, as ZMQNET_CODE_TRY_ANOTHER does. */
@@ -97,8 +98,10 @@ struct zn_call_spec {
      * batch_n calls towards all limits. Each reply causes a PROGRESS action, both interim replies
      * and the receipts of all replicas. */
     uint32_t batch_n;
-    bool progress;  /* emit PROGRESS actions */
-    bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
+    bool progress; /* emit a PROGRESS action whenever a delivery is settled */
+    /* ASK_ALL only: if deliveries are still open when the call completes, emit a second DONE action
+     * with their final outcomes. */
+    bool follow_up;
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
 };
 
@@ -108,24 +111,28 @@ struct zn_call_spec {
 enum zn_event_type {
     ZN_EV_TICK = 1,
     ZN_EV_FLUSH,
-    /* Peer, rtt_us, cause: TCP has connected. rtt_us is the time of its handshake, and cause is a
-     * problem of the network path, or NONE. */
+    /* Sets peer, rtt_us and cause. A TCP connection to the peer is established. rtt_us is the time
+     * of the TCP handshake, and cause is a problem of the network path, or NONE. */
     ZN_EV_REACHED,
-    ZN_EV_MTU_OK,        /* peer: the path no longer drops large packets */
-    ZN_EV_DIALLED,       /* peer, connection: a DIAL has succeeded */
-    ZN_EV_DIAL_FAILED,   /* peer, cause: no address of the peer answered; the next round follows */
-    ZN_EV_CLOSED,        /* connection: lost, or closed by the other side */
-    ZN_EV_PROGRESS,      /* connection: a chunk of a long message was transferred */
-    ZN_EV_BODY_PROGRESS, /* id, connection: a chunk of this call's body or reply was transferred */
-    ZN_EV_MSG,           /* from, msg */
-    ZN_EV_COUNT,         /* counter: bad input was dropped */
-    /* From, counter, code, msg: a message could not be decoded. Only the body of msg is set. */
+    ZN_EV_MTU_OK,  /* the path to `peer` no longer drops large packets */
+    ZN_EV_DIALLED, /* a DIAL of `peer` has succeeded, and opened `connection` */
+    /* Sets peer and cause. No address of the peer has answered; the transport will try again. */
+    ZN_EV_DIAL_FAILED,
+    ZN_EV_CLOSED,   /* `connection` was lost, or closed by the other side */
+    ZN_EV_PROGRESS, /* a chunk of a long message was transferred on `connection` */
+    /* A chunk of the body or reply of the call `id` was transferred on `connection`. */
+    ZN_EV_BODY_PROGRESS,
+    ZN_EV_MSG,   /* the message `msg` has arrived from the return address `from` */
+    ZN_EV_COUNT, /* bad input was dropped, and is to be counted in `counter` */
+    /* A message from the return address `from` could not be decoded. `counter` and `code` say why.
+     * Only the body of `msg` is set. */
     ZN_EV_BAD,
-    ZN_EV_CALL,   /* call */
-    ZN_EV_ANSWER, /* token, code, body: the handler has answered */
-    /* Token, body: an interim reply for the client, while the handler continues. */
+    ZN_EV_CALL,   /* this node's program makes the call that `call` describes */
+    ZN_EV_ANSWER, /* the handler has answered the message `token` with `code` and `body` */
+    /* The handler of the message `token` is still running, and sends `body` to the client as an
+     * interim reply. */
     ZN_EV_INTERIM,
-    ZN_EV_REVOKED, /* revoked: stop forwarding the calls of these keys */
+    ZN_EV_REVOKED, /* stop forwarding the calls of clients whose keys are in `revoked` */
     ZN_EV_DRAIN,   /* announce the shutdown, accept nothing new, finish what is open */
     ZN_EV_CLOSE,   /* settle all open calls now */
     ZN_EV_BYE,     /* send BYE to the peers */
@@ -154,23 +161,31 @@ struct zn_event {
 /* ---- actions ---- */
 
 enum zn_action_type {
-    ZN_ACT_SEND = 1, /* to, msg; or to, same */
-    ZN_ACT_DIAL,     /* peer, at_once: connect repeatedly until DIALLED */
-    ZN_ACT_UNDIAL,   /* peer: stop dialling */
-    ZN_ACT_DROP,     /* connection: close, once all sent bytes are read; no CLOSED follows */
-    /* peer, connection: the remote side is authenticated as this replica. If peer is -1, the remote
-     * side is a client whose ids have the origin `origin`. */
+    /* Send `msg` to the return address `to`. If `same` is set, send the previous action's message
+     * instead. */
+    ZN_ACT_SEND = 1,
+    /* Dial `peer` repeatedly, until ZN_EV_DIALLED is reported. `at_once` is also set. */
+    ZN_ACT_DIAL,
+    ZN_ACT_UNDIAL, /* stop dialling `peer` */
+    /* Close `connection` once the other side has read all sent bytes. The driver reports no
+     * ZN_EV_CLOSED for it. */
+    ZN_ACT_DROP,
+    /* The remote side of `connection` is authenticated as the replica `peer`. If `peer` is -1, the
+     * remote side is a client whose ids have the origin `origin`. */
     ZN_ACT_PROVE,
-    /* Message, channel: run the handler. peer is set only if the token is ZN_TOKEN_NONE. */
+    /* Run the handler of `channel` with `message`. `peer` is set only for a one-way message, whose
+     * token is ZN_TOKEN_NONE. */
     ZN_ACT_DELIVER,
-    ZN_ACT_PROGRESS, /* tag, progress */
-    /* tag, peer (the coordinator), done: once for each accepted CALL, and again if done.follows. */
+    ZN_ACT_PROGRESS, /* report `progress` to the program, for the call with this `tag` */
+    /* The call with this `tag` is complete: `done` is its receipt, and `peer` its coordinator.
+     * Emitted once for each accepted ZN_EV_CALL, and a second time if done.follows is set. */
     ZN_ACT_DONE,
-    /* to, reload: reload the configuration, then resubmit the query without `reload`. */
+    /* A status query from the return address `to` has requested a reload, which `reload` describes.
+     * Reload the configuration, then pass the query to the mesh again without its reload flag. */
     ZN_ACT_RELOAD,
-    /* To, peer (-1 for a client), long_poll: the driver must serve this long poll. */
+    /* Serve `long_poll`, which came from `peer` (-1 for a client), and send the answer to `to`. */
     ZN_ACT_LONG_POLL,
-    ZN_ACT_NOTIFY, /* notification: for the log and the user */
+    ZN_ACT_NOTIFY, /* write `notification` to the log, and report it to the program */
 };
 
 /* The subjects of notifications, with id and level; docs/reference/events.md explains them. */
@@ -211,7 +226,8 @@ struct zn_notification {
     /* BAD_INPUT: occurrences since the last notification. DELIVERY_FAILED: suppressed
      * notifications. PEER_UP: deliveries that failed while the peer was away. */
     uint64_t count;
-    struct zmqnet_id message; /* DELIVERY_FAILED only, as is `outcome` */
+    /* For DELIVERY_FAILED: the id of the message, and in `outcome` how its delivery ended. */
+    struct zmqnet_id message;
     enum zmqnet_outcome outcome;
 };
 
@@ -219,8 +235,10 @@ struct zn_notification {
  * set. */
 struct zn_action {
     enum zn_action_type type;
-    bool at_once; /* DIAL: start a new round now, unless a round started a moment ago */
-    bool same;    /* SEND: send the previous action's message to another peer; msg is not set */
+    /* For DIAL: skip the back-off and try the peer's addresses now, unless a round of attempts
+     * started a moment ago. */
+    bool at_once;
+    bool same; /* SEND: send the previous action's message to another peer; msg is not set */
     int peer;
     union {
         zn_return_address to;
@@ -240,10 +258,11 @@ struct zn_action {
             struct zmqnet_delivery of_batch; /* for a batch, `delivery` points here */
         } progress;
         struct {
-            /* The receipt; its elapsed_us is not set. If deliveries_n exceeds `of`, skip the
-             * deliveries that have no name. */
+            /* The call's receipt, in which elapsed_us is not set. If done.deliveries_n exceeds
+             * done.of, the array includes unused peer slots: skip the deliveries that have no
+             * name. */
             zmqnet_receipt done;
-            const zmqnet_status *status_view; /* ASK_STATUS with status 0 */
+            const zmqnet_status *status_view; /* the report of a successful ASK_STATUS */
             const struct zn_blob *text; /* ASK_STATUS: why the replica refused; NULL: unknown */
         };
         struct {
@@ -271,8 +290,10 @@ struct zn_mesh;
 struct zn_mesh_config {
     const zmqnet_peers *peers; /* the mesh takes a reference */
     int self;                  /* index of this replica; -1: a client */
-    int via;                   /* client: the only coordinator, -1: any */
-    /* Also the origin of this node's ids; random, never 0, and new at each start. */
+    /* Client only: the index of the one replica that coordinates all calls; -1: any replica may. */
+    int via;
+    /* Identifies this run of the node: random, never 0, and new at each start. It is also the
+     * origin of the node's message ids. */
     uint64_t incarnation;
     uint64_t seed; /* seeds the random jitter */
     /* One random number from the kernel for each peer index, so that no peer can guess the secret
@@ -280,13 +301,15 @@ struct zn_mesh_config {
      * is zn_id_proved(secrets[0]). */
     uint64_t secrets[ZN_REPLICAS_MAX];
     size_t message_max; /* the longest body, in bytes */
-    uint32_t calls_max; /* for this limit and those below, 0 selects the maximum in limits.h */
+    /* For calls_max and all limits below it, 0 selects the maximum in limits.h. */
+    uint32_t calls_max;
     uint32_t served_max;
     uint32_t origins_max;
     uint32_t queue_messages_max;
     uint32_t inflight_messages_max;
     size_t call_bytes_max, served_bytes_max, queue_bytes_max;
-    /* Scales the defaults of the three byte limits above, and the limit on queries. */
+    /* Shrinks the defaults of call_bytes_max, served_bytes_max and queue_bytes_max, and the limit
+     * on queries, on a machine with little memory. */
     struct zn_scale scale;
 };
 
@@ -313,7 +336,9 @@ struct zn_update {
     const zmqnet_peers *file; /* the new peers file, as it was read */
     /* Replicas outside the file whose connections are kept; NULL: none. */
     const zmqnet_peers *unlisted;
-    bool force;       /* accept the file in spite of ZN_UPDATE_OTHER_FILE */
+    /* Accept the new file even if a connected peer has neither the current file nor the new one
+     * (ZN_UPDATE_OTHER_FILE). */
+    bool force;
     const char *name; /* output: the replica that caused a refusal */
     /* Output, if the file is accepted: a copy of the file with the indices that events and actions
      * use from now on. It is valid until the next update. */

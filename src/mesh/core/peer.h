@@ -21,20 +21,31 @@ struct zn_peer {
     enum zmqnet_cause cause; /* the cause of the last state change */
     enum zmqnet_cause path;  /* a problem of the network path, even if the peer is up; or NONE */
     uint64_t since_us;
-    uint64_t joined_us;   /* when the replica was assigned this slot */
+    uint64_t joined_us;   /* when the replica was assigned this slot in zn_mesh.peers */
     uint64_t incarnation; /* the peer's incarnation on its last connection; 0: never connected */
-    /* The peer's incarnation may equal a client's origin, which then remains the client's. */
+    /* The incarnation that the peer has announced is, or could be, the origin of a client's ids.
+     * That origin is then not reserved for the peer, so that a replica cannot take over a client's
+     * ids. */
     bool claims_client;
-    /* XORed with the origin under which the dedup table stores the peer's own requests. */
+    /* A secret number that is derived from the peer's name. The dedup table XORs it into the origin
+     * of the peer's own requests, so that their ids cannot collide with the ids of any other
+     * sender. */
     uint64_t own_mask;
-    bool left;                             /* the incarnation has sent BYE */
-    uint64_t avoid_until_us;               /* client only: prefer other coordinators until then */
-    struct zn_route routes[ZN_ASK_STATUS]; /* client only; by enum zn_ask */
+    /* the peer has sent BYE, and has not connected again since */
+    bool left;
+    /* Client only: this replica has refused a call or failed to answer it in time, so new calls
+     * prefer other coordinators until this time (ZN_AVOID_US). */
+    uint64_t avoid_until_us;
+    /* Client only: the latency of calls that this replica coordinates, for broadcasts (ZN_ASK_ALL)
+     * and for requests to one replica (ZN_ASK_ONE). */
+    struct zn_route routes[ZN_ASK_STATUS];
     /* The hash of the peer's peers file; 0: not reported since our file changed. */
     uint64_t peers_hash;
     uint32_t abilities;  /* the ZN_ABILITY_... bits of the peer's last HELLO */
     uint64_t names_hash; /* the hash of the names in the peer's peers file; 0: unknown */
-    bool without_key;    /* the last message had no key, during a migration to keys */
+    /* The peer's last message came on a connection without a key. This is possible only while the
+     * mesh migrates to keys. */
+    bool without_key;
     struct zn_last_notification notified; /* the last notification about the peer's HELLOs */
     uint64_t failed;                      /* failed deliveries since the peer was last up */
 
@@ -85,7 +96,8 @@ static inline bool zn_peer_rejects_us(const struct zn_peer *p)
 
 /* Initializes a free slot for a replica. `name` must be interned. */
 void zn_peer_open(struct zn_mesh *m, int peer, const char *name);
-/* Changes only the state and the cause. */
+/* Sets the peer's state and its cause. Unlike zn_peer_change(), leaves the deliveries to the peer
+ * alone. */
 void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 /* Changes the state, and updates the deliveries to the peer. */
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);

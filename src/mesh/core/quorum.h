@@ -15,8 +15,9 @@ bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c);
  * current coordinator, or 0 if it did not answer in time. Returns false if the call may not move,
  * or there is no other coordinator. */
 bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code);
-/* Returns whether another replica is still connecting. Just after a client starts, the replica that
- * refused the call may be the only one that is up so far. */
+/* Returns whether a replica that could coordinate the client's call is still connecting, so that a
+ * refused call should wait for it. Just after a client starts, the replica that refused the call
+ * may be the only one that is up. */
 bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c);
 /* Returns a replica that was sent the client's call and has not answered that it did nothing, or -1
  * if there is none. */

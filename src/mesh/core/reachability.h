@@ -6,7 +6,8 @@
 #include "base/limits.h"
 #include "mesh/core/mesh.h"
 
-/* The link states that a peer has reported, by slot. */
+/* The state of a peer's connection to each replica, as that peer last reported it. `connections` is
+ * indexed by the replica's slot. */
 struct zn_reachability {
     uint64_t at_us; /* when the report arrived; 0: no report */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX];

@@ -9,7 +9,8 @@
 /* An interned replica name. It lives while a peer or a call refers to it. */
 struct zn_name {
     char text[ZN_NAME_MAX + 1]; /* first, so that the text's address is the struct's */
-    bool used;                  /* set in the mark phase of the mark-and-sweep collection */
+    /* Set while unused names are being collected, if a peer or a call still refers to this name. */
+    bool used;
     struct zn_name *next;
 };
 

@@ -19,7 +19,7 @@ struct zn_step {
 /* The last steps of all messages, in a ring. */
 struct zn_trace {
     struct zn_step *at; /* ZN_TRACE_MAX elements */
-    uint64_t n;         /* steps ever added */
+    uint64_t n;         /* the number of steps ever added; the next goes to at[n % ZN_TRACE_MAX] */
 };
 static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a power of two, for a cheap modulo");
 

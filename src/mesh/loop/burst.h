@@ -18,12 +18,15 @@ struct zn_burst {
     uint64_t period_end_us;
     /* Bytes received, sent and written in this period; the node adds to this count. */
     uint64_t period_bytes;
-    uint64_t bytes;     /* bytes of busy periods, summed until they reach ZN_BURST_BYTES */
+    /* The load of the periods that were not idle. Once the sum reaches ZN_BURST_BYTES, it counts as
+     * a burst. */
+    uint64_t bytes;
     uint64_t idle_n;    /* idle periods since the last burst */
     uint64_t trim_at_n; /* the value of idle_n at which to trim next; 0: no trim is planned */
 };
 
-/* Must be called in each turn. Returns whether an idle period has just ended. */
+/* Ends the current measuring period if its time is up. Returns true if a period has just ended in
+ * which the node was idle. Must be called in each turn of the loop. */
 bool zn_burst_tick(struct zn_burst *burst, uint64_t now_us);
 /* Returns whether to trim the heap now. Call it once after each idle period, with the number of
  * bytes that the node has just freed from its caches. */

@@ -28,13 +28,16 @@ enum zn_command_type {
 
 struct zn_command {
     enum zn_command_type type;
-    int code;                   /* ANSWER */
-    bool force;                 /* RELOAD */
-    struct zn_pending *pending; /* for CALL and STATUS; for RELOAD, NULL if a client asked */
+    int code; /* for ANSWER: the handler's result code */
+    /* for RELOAD: accept the new peers file even if connected peers have another */
+    bool force;
+    /* The program's open call, for CALL, STATUS and RELOAD. NULL for a RELOAD that a remote client
+     * has requested. */
+    struct zn_pending *pending;
     /* For ANSWER and INTERIM, the handler's token; for RELOAD, the client's return address. */
     uint64_t token;
     struct zmqnet_id request_id; /* RELOAD: the id of the client's request */
-    struct zn_task *task;        /* TASK */
+    struct zn_task *task;        /* for TASK: the task to run */
     /* ANSWER, INTERIM: the reply. Other commands: the body of `pending`, if there is one. The loop
      * takes over this reference. */
     struct zn_blob *body;
@@ -50,7 +53,8 @@ struct zn_commands {
     uint32_t head;
     atomic_uint n; /* changed under the lock; the loop reads it without the lock */
     size_t bytes, bytes_max;
-    /* Only commands that finish open work are accepted; changed under the lock, read without it. */
+    /* The node is stopping, so only commands that finish open work are accepted. The flag is
+     * changed under the lock, and read without it. */
     atomic_bool stopping;
     bool closed;       /* the loop has ended, so no command is accepted */
     uint32_t grace_ms; /* the grace period of the stop; constant once `stopping` is set */
@@ -61,7 +65,7 @@ struct zn_commands {
     int wake_fd; /* eventfd, closed by node.c with the loop; -1: no loop to wake */
 };
 
-/* Returns 0, ZMQNET_ENOMEM. */
+/* Initializes an empty ring. Returns 0 or ZMQNET_ENOMEM. */
 int zn_commands_open(struct zn_commands *c);
 /* Creates the eventfd. It starts out readable, so that the first turn runs without a wake-up.
  * Returns 0 or ZMQNET_ESYSTEM. */
@@ -77,7 +81,8 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
 bool zn_commands_join(struct zn_commands *c, uint64_t join_key,
                       bool (*join)(struct zn_task *, const void *), const void *arg);
 
-/* From the loop. Takes the oldest commands, at most `max`, and returns how many. */
+/* Moves the oldest commands, at most `max`, to `out`, and returns how many. Only the loop may call
+ * this function. */
 size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t max);
 static inline bool zn_commands_waiting(struct zn_commands *c) { return atomic_load(&c->n) > 0; }
 /* Closes the ring, so that every later push fails. Called from the loop. */

@@ -12,13 +12,14 @@
 
 /* The largest `message_max` of a replica. */
 #define ZN_MESSAGE_MAX_MAX (1u << 30)
-/* What the encoding may add to the bodies of a message. */
+/* The most bytes that the wire encoding adds to the body and the replies in one message. */
 #define ZN_BODY_OVERHEAD (ZN_MESSAGE_HEAD_MAX + ZN_REPLICAS_MAX * ZN_DELIVERY_HEAD_MAX)
 /* The most log lines that may wait for zmqnet_take(). */
 #define ZN_QUEUED_LOG_LINES_MAX 1000
 /* The total bytes of the messages that may wait for zmqnet_take(). */
 #define ZN_QUEUED_BYTES_MAX (256u << 20)
-/* The fixed charge for each message that waits for zmqnet_take(), in addition to its body. */
+/* The bytes that each message waiting for zmqnet_take() counts against ZN_QUEUED_BYTES_MAX, in
+ * addition to its body. */
 #define ZN_QUEUED_MESSAGE_BYTES 1024
 /* The most open channels, not counting channel 0. */
 #define ZN_CHANNELS_MAX 64

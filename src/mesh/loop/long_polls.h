@@ -31,14 +31,20 @@ struct zn_long_polls {
     struct zn_heap timers;
     /* The polls that are at a replica, indexed by the low bits of their seq. */
     struct zn_long_poll **by_seq;
-    struct zn_long_poll **by_cancel_id; /* a hash table with chaining */
+    /* The polls that zn_node_interrupt_long_poll() can cancel, in a chained hash table keyed by
+     * their cancel_id. */
+    struct zn_long_poll **by_cancel_id;
     uint64_t last_seq;
     uint32_t preferred; /* the index of the replica that last served a poll, plus 1; 0: none */
-    /* Each replica's connection as of the last turn; 0: the replica was not up. */
+    /* Each replica's connection as of the last turn; 0: the replica was not up. A change shows that
+     * the polls at that replica are lost. */
     zn_connection connections[ZN_REPLICAS_MAX];
-    /* The largest number of replica slots in any peers file so far. */
+    /* The number of entries of `connections` in use: the most replica slots in any peers file so
+     * far. */
     size_t connections_n;
-    struct zn_set lossy; /* replicas from which a message was lost since the last turn */
+    /* The replicas from which an undecodable message has arrived since the last turn. It may have
+     * been an answer, so the polls at these replicas are restarted. */
+    struct zn_set lossy;
 };
 
 /* Handles a reply to a long poll. Returns false if the message is not such a reply. */

@@ -24,7 +24,7 @@
 
 /* Where the answer to a long poll goes. */
 struct zn_poller {
-    uint64_t address; /* a return address; 0: this node */
+    uint64_t address; /* the zn_return_address of the poll's sender; 0: this node sent it */
     uint64_t seq;
 };
 
@@ -32,7 +32,7 @@ struct zn_long_poll_message {
     struct zn_poller from;
     bool is_of_replica;
     struct zn_caller caller;
-    const struct zn_blob *body; /* NULL: the poller cancels */
+    const struct zn_blob *body; /* the encoded query; NULL: the sender cancels its poll */
 };
 typedef void zn_long_poll_handler(zmqnet_node *node, const struct zn_long_poll_message *m,
                                   void *arg);
@@ -47,7 +47,7 @@ struct zn_module {
     /* Called in each turn, between reading and flushing messages. Returns the module's next
      * deadline, or UINT64_MAX if it has none. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
-    void (*after_flush)(void *arg); /* at the end of each turn */
+    void (*after_flush)(void *arg); /* called at the end of each turn, after the flush */
     /* Called after each idle period (burst.h) to free memory that is needed only under load.
      * Returns the number of bytes freed. */
     uint64_t (*shrink)(void *arg);
@@ -105,9 +105,10 @@ const struct zn_module **zn_node_module(zmqnet_node *node);
  * name is unknown. The index is stable while the peers file or the last zn_node_pin_peers() lists
  * the name. */
 int zn_node_find(const zmqnet_node *node, const char *name);
-/* Return whether the peer is connected, and whether its peers file equals ours. `peer` may be
- * -1. */
+/* Returns whether the peer is connected. `peer` may be -1. */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
+/* Returns whether the peer is connected and has the same peers file as this node. `peer` may be
+ * -1. */
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* Whether the peer is connected, but its peers file is not known yet because we have reloaded. */
 bool zn_node_awaits_config(const zmqnet_node *node, int peer);
@@ -158,12 +159,12 @@ bool zn_node_admit_query(zmqnet_node *node, uint64_t token);
  * reply may be lost. Any thread. */
 void zn_node_send_interim(zmqnet_node *node, uint64_t token, const void *reply, size_t bytes);
 
-/* Return the caller of a message that is being handled: the sender of the message with `token`, or
- * the program of the replica `peer`. */
+/* Returns on whose behalf the message with `token`, which is being handled, was sent. */
 struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token);
+/* Returns the caller that stands for the own program of the replica `peer`. */
 struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
-/* Returns the quota bucket of an owner. It is never a replica's bucket, because a replica may use a
- * whole table. */
+/* Returns the quota bucket (base/quota.h) for the `owner` of a struct zn_caller. The result is
+ * never one of the replicas' buckets, because those may fill a whole table. */
 uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
 /* Returns whether a reload has removed the caller's key, or its right to send. */
 bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
@@ -172,9 +173,10 @@ bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
  * the poll is being held. */
 void zn_node_answer_poller(zmqnet_node *node, struct zn_poller to, int code,
                            struct zn_blob *response);
-/* Return whether the poller's connection has closed, and whether it has a large backlog of unsent
- * output. */
+/* Returns whether the connection on which a long poll arrived has closed. */
 bool zn_node_is_poller_gone(const zmqnet_node *node, struct zn_poller poller);
+/* Returns whether the connection on which a long poll arrived has a large backlog of unsent
+ * output. */
 bool zn_node_is_poller_slow(const zmqnet_node *node, struct zn_poller poller);
 
 /* A long poll of this node (long_polls.h). The callbacks run later, in the loop. */
@@ -186,7 +188,9 @@ struct zn_long_poll_spec {
     /* The replicas to ask. If the set is empty, a client asks its usual replicas, and a replica
      * asks itself. */
     struct zn_set replicas;
-    void (*held)(void *arg); /* called when a replica holds the poll; may be NULL */
+    /* Called when a replica confirms that it holds the poll, and will answer when the result
+     * changes. May be NULL. */
+    void (*held)(void *arg);
     zn_long_poll_done *done;
     void *arg;
     uint64_t cancel_id; /* for zn_node_interrupt_long_poll(); 0: none */
@@ -217,8 +221,9 @@ int zn_node_watch(zmqnet_node *node, int fd);
  * as the node. */
 const sigset_t *zn_node_signal_mask(const zmqnet_node *node);
 
-/* Whether the loop has started; whether the node was inherited through fork(). Any thread. */
+/* Returns whether the node's loop has started. Any thread. */
 bool zn_node_runs(zmqnet_node *node);
+/* Returns whether this process has inherited the node through fork(). Any thread. */
 bool zn_node_is_inherited(zmqnet_node *node);
 /* Whether zmqnet_start() has made the loop's thread. Any thread. */
 bool zn_node_has_thread(const zmqnet_node *node);
@@ -252,18 +257,19 @@ struct zn_log_hint {
 /* Like zn_node_find(), but for any thread. A new peers file may make the result stale at any
  * time. */
 int zn_node_index_of(zmqnet_node *node, const char *name);
-/* zn_node_log_key() returns the key that identifies the log with this name, and zn_node_log_hint()
- * returns the hint for that key. Any thread. */
+/* Returns the key under which the node caches hints for the log with this name. Any thread. */
 uint64_t zn_node_log_key(const char *log);
+/* Returns what the node last learned about the log with this key. Any thread. */
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
 /* Records a committed index and the leader of the log with this key. `leader` may be "". */
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
-/* Apply zn_confirmations_add() and zn_confirmations_next() to the confirmations for this node's
- * appends. Any thread.  Each shard has confirmations of its own, in which all calls to other logs
- * count as finished. Appends to hundreds of shards end in any order, so a shared set would have
- * more gaps than a set of ranges can hold. `shard_key` is the shard's `key`, or 0 for any plain
- * log. Plain logs share one set, because a client may call the same plain log with its name and
- * without. */
+/* A client tells a log which of its sequence numbers it will never retry, so that the log can
+ * forget their results (base/ranges.h). zn_node_confirm() records a range of such numbers, and
+ * zn_node_next_confirmed() returns the range to send with the next append. Any thread. `shard_key`
+ * comes from zn_node_shard_key(), and is 0 for any log that is not sharded. Each shard has a set of
+ * its own, in which all calls to other logs count as finished: appends to hundreds of shards end in
+ * any order, so a shared set would have more gaps than a set of ranges can hold. Logs that are not
+ * sharded share one set, because a client may call the same log with its name and without. */
 void zn_node_confirm(zmqnet_node *node, uint64_t shard_key, struct zn_range finished);
 struct zn_range zn_node_next_confirmed(zmqnet_node *node, uint64_t shard_key);
 /* Returns the `shard_key` argument of zn_node_confirm() for the log with this name. */
@@ -286,7 +292,8 @@ struct zn_task {
     /* A node accepts a cleanup task even while it is stopping, so the task may run after the
      * module's `end`. */
     bool is_cleanup;
-    uint64_t join_key; /* for zn_node_join(); 0: none */
+    /* Lets zn_node_join() find this task while it is queued, to add work to it; 0: no key. */
+    uint64_t join_key;
 };
 /* Queues a task for the loop. Any thread; if the loop itself calls this function, the task runs
  * later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED, or ZMQNET_ESTATE in a child of fork(). After an

@@ -47,9 +47,10 @@
 /* A node passes through these states in order. */
 enum zn_node_state {
     ZN_NODE_RUNNING,
-    ZN_NODE_DRAINING,  /* accepts no new work, and finishes open work */
-    ZN_NODE_STOPPING,  /* the module is stopping, and still needs the peers */
-    ZN_NODE_LINGERING, /* has sent everything; the other sides are still reading */
+    ZN_NODE_DRAINING, /* accepts no new work, and finishes open work */
+    ZN_NODE_STOPPING, /* the module is stopping, and still needs the peers */
+    /* All messages are sent. The connections stay open briefly, so that the peers can read them. */
+    ZN_NODE_LINGERING,
     ZN_NODE_ENDED,
 };
 
@@ -65,11 +66,15 @@ struct zn_pending {
     zmqnet_progress progress;
     void *progress_arg;
     zmqnet_got_status got_status; /* called instead of `done` for a status query */
-    struct zmqnet_diag *diag;     /* with got_status: why a reload failed; may be NULL */
+    /* For a status query that requests a reload: receives the reason if the reload fails. May be
+     * NULL. */
+    struct zmqnet_diag *diag;
     /* The call is the first try of an append, so its id becomes the id of a log entry. */
     bool is_append;
     uint64_t shard_key; /* for an append: the `shard_key` argument of zn_node_confirm() */
-    /* For an append: the seq of the previous append with the same shard_key. */
+    /* For an append: the seq of the previous append with the same shard_key. The seqs between the
+     * two appends belong to other calls, and are confirmed to the log when this append
+     * completes. */
     uint64_t previous_seq;
 };
 static_assert(offsetof(struct zn_pending, body) == 0, "freed with the body");
@@ -90,26 +95,31 @@ struct zn_channel {
 /* The message between zn_node_post() and zn_node_post_end(). */
 struct zn_post {
     zn_connection to;
-    size_t bytes;         /* written to the buffer of the connection, if there is no `body` */
+    /* For a short message, which has no `body`: its encoded length in the connection's output
+     * buffer. */
+    size_t bytes;
     struct zn_blob *body; /* the body of a long message */
 };
 
 struct zmqnet_node {
     /* Constant after open. */
-    char name[ZN_NAME_MAX + 1]; /* "": a client */
-    int self;                   /* -1: a client */
+    char name[ZN_NAME_MAX + 1]; /* the name of this replica; "" in a client */
+    int self;                   /* the index of this replica; -1 in a client */
     uint64_t incarnation;
     int via;
-    char via_name[ZN_NAME_MAX + 1]; /* "": any */
+    /* A client's only coordinator, from options.via; "": any replica may coordinate. */
+    char via_name[ZN_NAME_MAX + 1];
     uint64_t memory_bytes;
     struct zn_scale scale;
     size_t message_max;
     uint64_t stop_snapshot_us;
-    /* Use only the callbacks and their arguments, because the strings may have been freed. */
+    /* A copy of the options given to zmqnet_open(). Use only the callbacks and their arguments,
+     * because the strings may have been freed. */
     struct zmqnet_options options;
     struct zn_logger logger;
     struct zmqnet_callbacks callbacks; /* set by zmqnet_observe() */
-    struct zn_logger callbacks_logger; /* chained after `logger`, through logger.next */
+    /* Passes log lines to `callbacks`. It is chained after `logger`, through logger.next. */
+    struct zn_logger callbacks_logger;
     struct zn_channel channels[ZN_CHANNELS_MAX];
     size_t channels_n;
 
@@ -118,20 +128,25 @@ struct zmqnet_node {
     struct zn_queue queues[ZN_QUEUES];
     /* Protects `file`, `keys`, `heard`, `holds_n`, and the start of the loop. */
     pthread_mutex_t lock;
-    unsigned holds_n;          /* unreleased calls of zn_node_hold() */
-    unsigned holds_generation; /* the fork generation of the process whose threads holds_n counts */
+    unsigned holds_n; /* unreleased calls of zn_node_hold() */
+    /* The zn_fork_generation() in which holds_n was counted. A child of fork() lacks the threads
+     * that held the node, so it resets holds_n. */
+    unsigned holds_generation;
     pthread_cond_t released;
-    struct zn_confirmations confirmations; /* shared by all plain logs; protected by `lock` */
+    /* The seqs that this client will never retry, for all logs that are not sharded (see
+     * zn_node_confirm()). Protected by `lock`. */
+    struct zn_confirmations confirmations;
     struct zn_heard_hint {
         uint64_t at_us;
         struct zn_log_hint hint;
         /* The next two members are used only for a shard. */
         struct zn_confirmations confirmations;
-        uint64_t last_append_seq; /* 0: none is known */
-    } * heard;                    /* a cache, which grows with use */
+        uint64_t last_append_seq; /* the seq of the last append to the shard; 0: unknown */
+        /* a cache of what this client knows about each log; grows with use */
+    } * heard;
     uint32_t heard_n;
     struct zn_index heard_by_key;
-    const zmqnet_peers *file; /* the peers file as read */
+    const zmqnet_peers *file; /* the current peers file, in its original order (compare `peers`) */
     pthread_t thread;         /* the loop's thread, if `threaded` is set */
     sigset_t signal_mask;     /* see zn_node_signal_mask() */
     atomic_bool threaded;
@@ -143,19 +158,23 @@ struct zmqnet_node {
 
     /* Used only by the loop. */
     struct zn_transport *transport;
-    const zmqnet_peers *peers; /* the peers file with the indices of the mesh */
-    struct zn_key_pair *keys;  /* this node's key pair; NULL: none */
+    /* The current peers file, rearranged so that each replica has the index that the mesh uses for
+     * it. */
+    const zmqnet_peers *peers;
+    struct zn_key_pair *keys; /* this node's key pair; NULL: none */
     struct zn_mesh *mesh;
     struct zn_actions out;
-    uint64_t last_append_seq; /* the seq of the last append to a plain log; see struct zn_pending */
+    /* The seq of the last append to a log that is not sharded; see zn_pending.previous_seq. */
+    uint64_t last_append_seq;
     struct zn_decoder *decoder;
-    int epoll_fd, timer_fd; /* -1: the node has not begun */
+    int epoll_fd, timer_fd; /* both are -1 until zn_node_begin() */
     uint64_t armed_us;      /* when timer_fd will be readable, UINT64_MAX: never */
     uint64_t now_us;        /* when this turn began */
     enum zn_node_state state;
     uint64_t until_us; /* when the state DRAINING or LINGERING ends at the latest */
     atomic_bool in_turn;
-    /* During a turn: the node from whose callback this turn is run, or NULL. */
+    /* If a callback of another node runs this node's current turn: that other node. Otherwise NULL.
+     * zn_node_in_callback() follows this chain. */
     const zmqnet_node *outer;
     bool reloading;                 /* on_reload is running, and may update the node */
     bool flush_due;                 /* a step of the mesh may have left messages to send */
@@ -175,7 +194,7 @@ struct zmqnet_node {
     } view; /* the result of zn_node_status() */
 };
 
-/* node.c. Same results as zmqnet_open(). */
+/* node.c. Opens a node. Returns the same codes as zmqnet_open(). */
 int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
                  struct zmqnet_diag *diag);
 /* Frees the node. The loop must have ended. */

@@ -22,11 +22,13 @@
 struct zn_queue {
     pthread_mutex_t lock;
     struct zn_completion *first, **end;
-    unsigned log_lines;  /* how many of the queued items are log lines */
-    atomic_size_t bytes; /* bytes charged for the queued messages */
-    bool ended;          /* the loop will add no more items */
-    /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The
-     * event loop of Node.js can wait for a pipe, but not for an eventfd. */
+    unsigned log_lines; /* how many of the queued items are log lines */
+    /* The size of the queued messages, as counted against ZN_QUEUED_BYTES_MAX. */
+    atomic_size_t bytes;
+    bool ended; /* the loop will add no more items */
+    /* A pipe that is readable while an item is queued, and after the loop has ended. Both
+     * descriptors are -1 until zn_queue_begin(). It is a pipe because the event loop of Node.js
+     * cannot wait for an eventfd. */
     int fds[2];
 };
 

@@ -57,7 +57,9 @@ struct zn_peers_replica {
  * the replicas imply. */
 struct zn_peers_log {
     char name[ZN_NAME_MAX + 1];
-    struct zn_set members; /* by their indices in the file as read */
+    /* The replicas that keep the log, by their positions in the peers file (not the slots of
+     * zn_peers_place()). */
+    struct zn_set members;
     /* If shards_n is not 0, the log is sharded. Each shard is then kept by replicas_n of the
      * members, or by all members. */
     uint32_t shards_n, replicas_n;
@@ -81,7 +83,7 @@ struct zn_principal {
     enum zmqnet_right may; /* a client's rights */
     /* Identifies the connection's owner: by its key, or without keys by its address. */
     uint64_t owner;
-    uint64_t key;    /* as in struct zn_caller */
+    uint64_t key;    /* the first eight bytes of the remote public key; 0: no key */
     uint64_t origin; /* the origin of the client's ids, as proved by its HELLO; 0: no proof */
 };
 
@@ -96,7 +98,8 @@ struct zmqnet_peers {
      * file, names_hash covers only the names of the replicas, and keys_hash covers who is
      * admitted. */
     uint64_t hash, names_hash, keys_hash;
-    uint8_t sorted[ZN_REPLICAS_MAX]; /* members_n indices, by name in byte order */
+    /* The indices of the members_n replicas, sorted by name in byte order. */
+    uint8_t sorted[ZN_REPLICAS_MAX];
     struct zn_peers_replica
         replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free slot has no name */
 
@@ -107,7 +110,7 @@ struct zmqnet_peers {
     size_t clients_n;
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
     size_t logs_n;
-    struct zn_peers_log logs[ZN_RAFT_LOGS_MAX]; /* by name in byte order */
+    struct zn_peers_log logs[ZN_RAFT_LOGS_MAX]; /* sorted by name, in byte order */
 };
 
 /* Derives endpoints, name order and hashes from the parsed values, and sets one reference. */

@@ -18,7 +18,9 @@ struct zn_outgoing {
     struct zn_blob *body; /* NULL: all of the message is in `head` */
     size_t sent;          /* how many bytes of the body have been sent */
     size_t head_bytes;
-    uint8_t head[]; /* the encoded message without its body; after the first chunk, a PART */
+    /* The encoded message without its body. After the first chunk it is replaced by the header of a
+     * PART message, which precedes each further chunk. */
+    uint8_t head[];
 };
 
 struct zn_chunks {

@@ -25,26 +25,39 @@ enum zn_conn_state {
 
 /* A connection. In a free slot only `number`, `state`, `dirty` and `links` have a meaning. */
 struct zn_conn {
-    zn_connection number; /* the slot and its generation */
+    /* The connection's id: its slot in the low bits, and above them a count of the slot's
+     * reuses. */
+    zn_connection number;
     enum zn_conn_state state;
     enum zn_role role;
     int fd;
-    int peer;            /* the peer that we dialled; -1: an accepted connection */
-    uint32_t events;     /* the events that epoll watches for */
-    bool dirty;          /* the connection is listed in zn_transport.dirty */
-    bool silent;         /* while lingering: send nothing */
-    uint64_t pinged_us;  /* when we last sent a ZMTP PING while receiving a long frame */
+    int peer;        /* the peer that we dialled; -1: an accepted connection */
+    uint32_t events; /* the events that epoll watches for */
+    /* The connection has output for the next flush, and is listed in zn_transport.dirty. */
+    bool dirty;
+    /* In the state LINGERING: do not send a FIN either. A refused libzmq socket reconnects only
+     * after a silent refusal (mesh/zmtp/zmtp.h). */
+    bool silent;
+    /* When we last sent a ZMTP PING while receiving a long frame. These pings show the sender that
+     * we are alive, although we cannot answer yet. */
+    uint64_t pinged_us;
     uint64_t sampled_us; /* when we last checked for an MTU black hole */
-    bool delimit;        /* the next message is preceded by an empty frame */
-    bool is_link;        /* the connection joins two replicas, so long messages travel in chunks */
+    /* The next message must be preceded by an empty frame. Set for the first message on a
+     * connection that we dialled. */
+    bool delimit;
+    bool is_link; /* the connection joins two replicas, so long messages travel in chunks */
     union zn_address address;
     struct zn_links links; /* links in zn_transport.unauthenticated or zn_transport.free */
     /* The quota bucket of the owner, which is the remote key, or without keys the remote
      * address. */
     uint32_t bucket;
-    bool readable; /* waits in zn_transport.readers */
+    /* The connection has input, and waits in zn_transport.readers for its owner's turn to be
+     * read. */
+    bool readable;
     struct zn_links reading;
-    struct zn_timer timer; /* handshake timeout, linger timeout or next chunk; tag: the slot */
+    /* Fires when the handshake times out, when lingering ends, or when the next chunk may be sent.
+     * Its tag is the connection's slot. */
+    struct zn_timer timer;
     struct zn_zmtp zmtp;
     struct zn_curve curve;         /* the CURVE state, which zmtp.keys points to */
     struct zn_principal principal; /* the remote side, as authenticated by its key */
@@ -89,7 +102,8 @@ void zn_conn_check_black_hole(struct zn_transport *t, struct zn_conn *c);
 struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
                              const union zn_address *address);
 void zn_conn_set_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role);
-/* Removes the connection from its reader's list. */
+/* Removes the connection from the list of its owner's connections that wait to be read
+ * (zn_transport.readers). */
 void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c);
 /* Closes the descriptor and frees the slot. */
 void zn_conn_close(struct zn_transport *t, struct zn_conn *c);
@@ -99,10 +113,12 @@ void zn_conn_lost(struct zn_transport *t, struct zn_conn *c);
 /* Flushes the output and sends FIN. Closes the connection when the other side has closed it, or
  * after ZN_CONN_LINGER_US. If `silent` is set, nothing is sent during this time. */
 void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent);
-/* Part of a long message has arrived: notifies the sink, and periodically the sender. */
+/* Reports that part of a long message has arrived. Notifies the sink, and at most every ZN_PING_US
+ * sends a ZMTP PING, which shows the sender that we are alive. */
 void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c);
 
-/* Counts a refusal with the address of the other side. */
+/* Reports to the sink that this connection or one of its messages was refused, with the reason and
+ * the remote address. */
 void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_refusal why);
 /* Updates the memory that the connection is charged for. Returns false if all clients together use
  * too much memory, and this connection exceeds its quota. */

@@ -10,25 +10,33 @@
 /* The state of dialling one peer. A round tries each of the peer's addresses. */
 enum zn_dialer_state {
     ZN_DIALER_IDLE,
-    ZN_DIALER_BACKOFF, /* the timer begins a round */
+    ZN_DIALER_BACKOFF, /* waiting for the timer, which begins the next round */
     ZN_DIALER_LOOKUP,
-    ZN_DIALER_TRYING, /* the timer tries the next address */
+    ZN_DIALER_TRYING, /* connecting; when the timer fires, the next address is tried too */
 };
 
 struct zn_dialer {
     enum zn_dialer_state state;
-    struct zn_timer timer; /* tag: slots_max + peer */
-    uint64_t round_us;     /* when the round began */
-    uint64_t backoff_us;   /* before the next round; 0: at once */
-    uint64_t good_us;      /* when the peer was last authenticated; 0: never */
-    union zn_address addresses[ZN_ADDRESSES_MAX]; /* kept until a lookup returns new addresses */
+    /* Begins the next round, or tries the next address. Its tag is zn_token_dial(). */
+    struct zn_timer timer;
+    uint64_t round_us;   /* when the round began */
+    uint64_t backoff_us; /* the delay before the next round; 0: no delay */
+    /* When the peer was authenticated on its current connection; 0: it was not. A connection that
+     * has lasted long enough resets the back-off. */
+    uint64_t good_us;
+    /* The addresses that the peer's host name resolved to. They are kept until a lookup returns new
+     * addresses. */
+    union zn_address addresses[ZN_ADDRESSES_MAX];
     union zn_address worked; /* the address of the last successful dial; AF_UNSPEC: none */
     /* The name service did not answer, so this round uses the previous addresses. */
     bool is_stale;
-    /* `next` counts through all addresses with the peer's first key, and then again with each
-     * further key. */
+    /* addresses_n is the length of `addresses`. `next` numbers the next attempt of the round: it
+     * counts through all addresses with the peer's first key, and then again with each further
+     * key. */
     int addresses_n, next;
-    int attempts;            /* pending connections, some perhaps of an earlier round */
+    /* The number of connection attempts in progress, some of which may belong to an earlier
+     * round. */
+    int attempts;
     bool silent;             /* no address has answered in this round */
     enum zmqnet_cause cause; /* why the last address failed */
     int lookup_fd;           /* the pending name lookup, which may outlast a round; -1: none */

@@ -17,7 +17,7 @@
  * envelopes. */
 #define ZN_ENVELOPE_BITS 24
 #define ZN_ENVELOPE_NONE 0u      /* the message has only a body */
-#define ZN_ENVELOPE_DELIMITER 1u /* one empty frame */
+#define ZN_ENVELOPE_DELIMITER 1u /* the envelope is a single empty frame */
 
 /* The envelope of a message that is arriving frame by frame. It is all zero before the first
  * frame. */
@@ -26,7 +26,9 @@ struct zn_envelope {
     /* Frames stored in `data`; ZN_ENVELOPE_FRAMES_MAX means that there were too many, or they were
      * too long. */
     uint8_t frames;
-    uint8_t rest; /* counts the empty frame and the frames after it, up to 3 */
+    /* The number of frames from the empty delimiter frame on, capped at 3. A valid message ends at
+     * 2: the delimiter and the body. */
+    uint8_t rest;
     /* For each frame the length in two bytes, then the frame. */
     uint8_t data[ZN_ENVELOPE_BYTES_MAX + 2 * ZN_ENVELOPE_FRAMES_MAX];
 };
@@ -39,7 +41,9 @@ enum zn_refusal zn_envelope_frame(struct zn_envelope *e, const uint8_t *data, si
 /* The latest envelopes of a connection, kept for the answers. All zero: empty. */
 struct zn_envelopes {
     uint64_t *ring; /* a buffer of ZN_ENVELOPES_BYTES */
-    uint32_t head;  /* the number of ring units ever written */
+    /* The write position in `ring`, counted in allocation units since the start. An envelope's
+     * number is derived from its position. */
+    uint32_t head;
 };
 
 /* Stores an envelope and returns its number, or ZN_ENVELOPE_NONE if out of memory. */

@@ -23,7 +23,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* From TCP_INFO. */
+/* The state of a connection at one moment, as TCP_INFO reports it. */
 struct zn_flow_sample {
     uint64_t acked_bytes;  /* bytes acknowledged since the connection started */
     uint64_t queued_bytes; /* bytes not acknowledged yet, including unsent bytes */
@@ -31,7 +31,7 @@ struct zn_flow_sample {
     uint64_t segment_bytes; /* the MSS */
 };
 
-/* All zero: nothing is known. */
+/* The pacing state of one connection. It starts zeroed. */
 struct zn_flow {
     size_t chunk_bytes; /* the size of the next chunk, also used for TCP_NOTSENT_LOWAT */
     uint64_t sampled_us;
@@ -39,15 +39,22 @@ struct zn_flow {
 
     /* The time and acked_bytes at the start of the current rate measurement. */
     uint64_t span_us, span_acked_bytes;
-    /* The highest rates of this period and the previous period, in bytes per second. */
+    /* The highest measured throughput in the current period (`rate`) and in the previous period
+     * (last_rate), in bytes per second. The larger of the two is the estimate of the link's
+     * bandwidth. */
     uint64_t rate, last_rate;
-    uint64_t period_us; /* when this period began */
+    uint64_t period_us; /* when the period that `rate` covers began */
 
-    /* One position of the stream is timed until it is acknowledged. */
+    /* Detects congestion: at the time timed_us, the stream had been written up to the offset
+     * timed_bytes. If that offset is acknowledged too late, the link counts as congested until
+     * congested_until_us, and only then are chunks delayed. */
     uint64_t timed_bytes, timed_us;
     uint64_t congested_until_us;
 
-    /* Pacing is suspended while it does not help. */
+    /* Detects a competing flow, which would starve a paced connection. Once a second, at
+     * evaluate_us, the past second is judged. If a chunk was delayed (`waited`) and even the
+     * shortest round trip (least_rtt_us) stayed long, pacing is suspended until
+     * unpaced_until_us. */
     bool waited;
     uint64_t least_rtt_us, evaluate_us;
     uint64_t unpaced_until_us;

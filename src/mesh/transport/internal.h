@@ -34,18 +34,22 @@
 
 struct zn_transport {
     struct zn_transport_config config;
-    char listen[ZN_ENDPOINT_MAX + 1]; /* config.listen points here, for a rebind */
-    int epoll_fd;                     /* -1 until zn_transport_begin() */
+    /* A copy of the listen address, which config.listen points to. A later rebind needs it. */
+    char listen[ZN_ENDPOINT_MAX + 1];
+    int epoll_fd; /* -1 until zn_transport_begin() */
     uint64_t now_us;
     struct zn_rand rand;
     struct zn_heap timers;
 
     struct zn_conn *conns;
     uint32_t slots_max, slots_used;
-    uint32_t roles[ZN_ROLES];             /* how many connections have each role */
-    struct zn_list free, unauthenticated; /* `unauthenticated` is ordered oldest first */
-    uint32_t *dirty, dirty_n;             /* slots with something to send */
-    uint64_t load_bytes;                  /* for zn_transport_take_load() */
+    uint32_t roles[ZN_ROLES]; /* how many connections have each role */
+    /* The unused connection slots; and the unauthenticated connections, oldest first, which is the
+     * order of their eviction. */
+    struct zn_list free, unauthenticated;
+    /* the slots of the connections that have output to flush */
+    uint32_t *dirty, dirty_n;
+    uint64_t load_bytes; /* the traffic since the last zn_transport_take_load() */
     /* The memory of all connections except the connections of replicas. */
     size_t client_bytes;
     size_t client_bytes_max;
@@ -56,18 +60,24 @@ struct zn_transport {
     struct zn_list reading; /* the buckets with readable connections, which are read round-robin */
     uint64_t turn, contended_until_us;
     uint32_t last_bucket;
-    bool heard;  /* a replica was read in this turn */
-    bool waited; /* busy owners were skipped in the last turn */
+    /* A replica's connection was read in this turn. Busy clients then skip the turn, so that they
+     * do not delay the traffic between replicas. */
+    bool heard;
+    /* Busy clients were skipped in the last turn, so they must not be skipped again in this
+     * turn. */
+    bool waited;
 
     struct zn_listeners listeners;
     /* Listeners at our address in the next peers file; epoll does not watch them yet. */
     struct zn_listeners next;
-    struct zn_timer listen_timer; /* tag: slots_max + ZN_REPLICAS_MAX */
+    /* Resumes accepting after a pause. Its tag is slots_max + ZN_REPLICAS_MAX. */
+    struct zn_timer listen_timer;
 
     struct zn_dialer dialers[ZN_REPLICAS_MAX];
     /* The zn_address_owner() of each remote address whose path drops large packets. */
     uint64_t black_holes[ZN_SMALL_PATHS_MAX];
-    /* How many black holes were ever found; the array is a ring. */
+    /* How many black holes were ever found. `black_holes` is a ring, in which a new entry
+     * overwrites the oldest. */
     uint32_t black_holes_n;
 
     /* The connection that was read last; 0: the last recv() returned no data. */

@@ -55,7 +55,7 @@
 #define ZN_NEXT_ADDRESS_US (250 * ZN_MS)
 /* The timeout for resolving the name of a peer. */
 #define ZN_LOOKUP_US (5 * ZN_SECOND)
-/* Exponential back-off between rounds of dialling. */
+/* The first and the longest delay of the exponential back-off between rounds of dialling a peer. */
 #define ZN_BACKOFF_FIRST_US (50 * ZN_MS)
 #define ZN_BACKOFF_LAST_US (2 * ZN_SECOND)
 /* The retry delay when descriptors or memory are exhausted. */

@@ -14,16 +14,18 @@
 #include "mesh/transport/connection.h"
 
 struct zn_mtu_probe {
-    /* Set while the path is under suspicion; has the same tag as the dialer's timer. */
+    /* Drives the probes, and is set as long as the path is suspected to be a black hole. It has the
+     * same tag as the dialer's timer. */
     struct zn_timer timer;
     union zn_address address;
     bool has_moved;    /* the peer is no longer at this address */
-    int fd;            /* -1: between two probes */
-    size_t sent_bytes; /* 0: not connected yet */
+    int fd;            /* the socket of the current probe; -1: no probe is in progress */
+    size_t sent_bytes; /* the length of the probe segment that was sent; 0: not connected yet */
     uint64_t deadline_us;
 };
 
-/* Probes until a segment arrives. Then forgets the black hole, and emits ZN_EV_MTU_OK. */
+/* Probes the path to the peer's address repeatedly, until a full-size segment is acknowledged. Then
+ * removes the address from the black holes, and emits ZN_EV_MTU_OK. */
 void zn_mtu_probe_start(struct zn_transport *t, int peer, const union zn_address *address);
 void zn_mtu_probe_stop(struct zn_transport *t, int peer);
 void zn_mtu_probe_timer(struct zn_transport *t, int peer);

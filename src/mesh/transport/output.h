@@ -13,7 +13,7 @@
 struct zn_output_slice {
     struct zn_blob *blob;
     size_t from, to; /* the range of the blob that is to be sent */
-    bool own;        /* allocated by the output: more bytes may be appended */
+    bool own;        /* the output has allocated the blob, and may append more bytes to it */
 };
 
 /* All zero: nothing to send, and no memory. */
@@ -22,7 +22,8 @@ struct zn_output {
     size_t n, capacity;
     size_t waiting; /* unsent bytes */
     size_t memory;  /* bytes of the blobs that the output owns, including their unused capacity */
-    bool small;     /* send in segments of at most ZN_SMALL_SEGMENT_BYTES */
+    /* The path drops large packets, so send in segments of at most ZN_SMALL_SEGMENT_BYTES. */
+    bool small;
 };
 
 /* Reserves n bytes at the end of the output, and room for one zn_output_refer() after them. Returns

@@ -14,9 +14,10 @@ struct zn_receiver {
     uint64_t busy_until_us;
 };
 
-/* Reads at most *left bytes and subtracts the number from *left. */
+/* Reads at most *left bytes from the connection, passes complete messages to the sink, and
+ * subtracts the bytes read from *left. */
 void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left);
-/* Queues a readable connection that is not a replica's. */
+/* Queues a readable connection that is not a replica's, to be read by zn_receive_clients(). */
 void zn_receive_later(struct zn_transport *t, struct zn_conn *c);
 /* Reads the queued connections round-robin, one quantum per owner, for about ZN_TURN_CLIENTS_US.
  * The remaining connections wait for the next turn. `since_us` is the current time. */

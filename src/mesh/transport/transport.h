@@ -44,14 +44,18 @@ struct zn_transport_sink {
 };
 
 struct zn_transport_config {
-    const zmqnet_peers *peers;      /* valid until the next update, as are the keys */
+    /* `peers` and `keys` are borrowed, and must stay valid until the next zn_transport_update(). */
+    const zmqnet_peers *peers;
     const struct zn_key_pair *keys; /* this node's key pair; NULL: none */
-    int self;                       /* -1: a client, which listens nowhere */
-    const char *listen;             /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
-    size_t frame_max;               /* longest message that is read */
-    uint32_t clients_max;           /* 1..ZN_CLIENTS_MAX */
-    uint32_t unauthenticated_max;   /* 1..ZN_UNAUTHENTICATED_MAX */
-    uint64_t seed;                  /* seeds the random jitter */
+    /* the index of this replica; -1: a client, which does not listen */
+    int self;
+    const char *listen;   /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
+    size_t frame_max;     /* longest message that is read */
+    uint32_t clients_max; /* the most client connections, 1..ZN_CLIENTS_MAX */
+    /* The most accepted connections that have sent no valid message yet,
+     * 1..ZN_UNAUTHENTICATED_MAX. */
+    uint32_t unauthenticated_max;
+    uint64_t seed; /* seeds the random jitter */
     struct zn_transport_sink sink;
 };
 
@@ -72,7 +76,8 @@ bool zn_transport_is_local(const struct zn_transport *t);
 int zn_transport_begin(struct zn_transport *t, int epoll_fd);
 /* Sends as much as the kernel takes at once, closes all connections, and frees everything. */
 void zn_transport_close(struct zn_transport **t);
-/* Until this call, a child of fork() inherits the listeners. */
+/* Marks the listening sockets as close-on-fork. Until this call, a child of fork() inherits
+ * them. */
 void zn_transport_close_on_fork(struct zn_transport *t);
 
 /* Dials this peer repeatedly, until the event DIALLED. If the peer is already being dialled, the

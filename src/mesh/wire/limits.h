@@ -23,8 +23,8 @@
  * ZN_HELD_BYTES_MAX / ZN_HELD_QUERIES_MAX bytes. */
 #define ZN_HELD_QUERIES_MAX 32768
 #define ZN_HELD_BYTES_MAX (128u << 20)
-/* The most appends that a client batches in one message. A set of them must fit in a 64-bit
- * word. */
+/* The most appends that a client batches in one message. zn_log_response.maybe_applied has one bit
+ * for each append, and is a 64-bit word. */
 #define ZN_BATCH_APPENDS_MAX 64
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

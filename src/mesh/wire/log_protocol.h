@@ -59,9 +59,11 @@ struct zn_log_request {
      * this generation. */
     uint64_t log_id, generation;
 
-    /* APPEND: an index committed before the first try; see struct zn_raft_command. */
+    /* APPEND: a log index that was committed before the first try. Retries repeat it, so the log
+     * knows that an earlier try can only have a higher index (see struct zn_raft_command). */
     uint64_t since;
-    /* APPEND: seqs that the caller will never retry; see struct zn_raft_command. */
+    /* APPEND: sequence numbers that the caller will never retry, so that the log may forget their
+     * results (see struct zn_raft_command). */
     struct zn_range confirmed;
 
     /* APPEND: the number of appends in `batch`, which then replaces `body`. The appends have
@@ -69,16 +71,19 @@ struct zn_log_request {
     uint32_t batch_n;
     struct zn_log_list batch;
 
-    /* QUERY in a LONG_POLL */
+    /* The next three members are for a QUERY in a LONG_POLL. known_hash is the hash of the answer
+     * that the caller already knows, or 0. wants_interim requests an interim reply once the replica
+     * holds the query. A response longer than response_max bytes is replaced by ZMQNET_EREPLY; 0
+     * means the replica's limit. */
     uint64_t known_hash;
     bool wants_interim;
     uint32_t response_max;
 
-    /* BACKUP_CHUNK, ENTRY, ACCEPT */
+    /* BACKUP_CHUNK, ENTRY, ACCEPT: the log index that the request refers to. */
     uint64_t index;
-    uint64_t last_index; /* the end of the range of entries that is accepted */
-    uint64_t offset;     /* the offset of the backup chunk */
-    uint64_t backup_id;  /* tells the backups of one client apart */
+    uint64_t last_index; /* ACCEPT: the last of the accepted entries, which start at `index` */
+    uint64_t offset;     /* BACKUP_CHUNK: the offset of the chunk in the backup file */
+    uint64_t backup_id;  /* BACKUP_CHUNK: tells concurrent backups of one client apart */
 };
 
 /* How far the log of a replica goes. */
@@ -107,21 +112,26 @@ struct zn_log_response {
     int code;
     const void *reply;
     size_t reply_bytes;
-    uint64_t hash;                /* QUERY */
-    char leader[ZN_NAME_MAX + 1]; /* APPEND */
+    /* QUERY: the hash of `code` and `reply`, for a later known_hash */
+    uint64_t hash;
+    char leader[ZN_NAME_MAX + 1]; /* APPEND: the name of the log's leader */
     /* APPEND, with ZMQNET_EUNKNOWN: retrying cannot reveal the outcome. */
     bool is_expired;
     /* APPEND: the leader had no room. This is transmitted in the handler's code. */
     bool is_shed;
-    bool may_retry; /* BACKUP_CHUNK */
+    /* BACKUP_CHUNK: the replica could not read its snapshot, and `text` says why. Another try at
+     * the backup may succeed. */
+    bool may_retry;
 
     /* The results of a batch of APPENDs. `status` then applies to the appends that have no result
      * here. */
     struct zn_log_list results;
-    /* One bit for each position in the batch: if set, `status` does not mean "never applied". */
+    /* If bit i is set, the append at position i of the batch may have been applied, whatever
+     * `status` says. */
     uint64_t maybe_applied;
 
-    /* POSITION */
+    /* POSITION: what the replica stores of the log. log_id, `term` and `index` identify the
+     * replica's last entry. */
     enum zn_log_holding holds;
     uint64_t log_id;
     uint64_t term;

@@ -17,8 +17,9 @@
 #define ZN_PROTOCOL_VERSION 1
 
 /* Capabilities beyond the first protocol version, announced in HELLO: a bit set. */
-#define ZN_ABILITY_PINGED 1u /* a client that answers PINGs */
-/* A replica that understands a BYE forwarded for another replica's client. */
+#define ZN_ABILITY_PINGED 1u /* the sender is a client that answers PINGs */
+/* The sender is a replica that understands a BYE which a coordinator forwards on behalf of a
+ * departed client. */
 #define ZN_ABILITY_ENDED 2u
 #define ZN_ABILITIES (ZN_ABILITY_PINGED | ZN_ABILITY_ENDED)
 
@@ -48,7 +49,8 @@ struct zn_msg {
     enum zn_kind kind;
     const char *sender; /* "" if absent */
     struct zmqnet_id id;
-    struct zn_blob *body; /* decoded: owned by the caller of zn_wire_read() */
+    /* In a decoded message, the caller of zn_wire_read() owns this reference. */
+    struct zn_blob *body;
     /* The receiver runs the message only if this is its incarnation; 0: any incarnation. */
     uint64_t to_incarnation;
     uint32_t budget_ms;
@@ -67,22 +69,28 @@ struct zn_msg {
     /* In HELLO: the sender's challenge, and the echo of the receiver's challenge. */
     uint64_t secret, secret_heard;
     const zmqnet_status *status; /* NULL if absent */
-    /* The sender's link states, in the order of the names that names_hash covers. */
+    /* The state of the sender's connection to each replica, ordered by the replicas' names.
+     * names_hash identifies that list of names. */
     const struct zmqnet_connection *connections;
     size_t connections_n;
     uint64_t names_hash;
-    uint32_t channel;  /* in REQUEST and SUBMIT */
-    uint32_t attempts; /* in SUBMIT; 0 means ZMQNET_ATTEMPTS */
+    uint32_t channel;  /* in REQUEST and SUBMIT: selects the receiver's handler */
+    uint32_t attempts; /* in SUBMIT: the call's number of attempts; 0: ZMQNET_ATTEMPTS */
     /* The full length of a body that continues in PART messages; 0: the body is complete. */
     uint64_t body_bytes;
     uint64_t mesh_hash;    /* in HELLO: the hash of the mesh's name; 0: the mesh has no name */
-    enum zn_reload reload; /* in STATUS */
+    enum zn_reload reload; /* in STATUS: whether to reload the configuration first */
     uint32_t abilities;    /* in HELLO: ZN_ABILITY_... bits */
     /* In a REQUEST forwarded for a client: the owner of the client's connection to the
      * coordinator. */
     uint64_t owner;
-    uint64_t key;   /* accompanies `owner`: the client's key, as in struct zn_caller */
-    uint32_t rerun; /* in SUBMIT and its REPLY: how many temporary refusals the client has seen */
+    /* In a REQUEST forwarded for a client: the first eight bytes of the client's public key, as in
+     * struct zn_caller. */
+    uint64_t key;
+    /* In SUBMIT: how often the handler has refused this call temporarily. A higher count than
+     * before makes the replica run the handler again. The REPLY echoes the count, so that the
+     * client can recognize a duplicate of an earlier refusal. */
+    uint32_t rerun;
     /* In HELLO and PING: the sender is shutting down and accepts no new requests. A PONG echoes the
      * flag. */
     bool closing;

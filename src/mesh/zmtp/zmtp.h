@@ -33,7 +33,7 @@ struct zn_zmtp_step {
     struct zn_zmtp_command in;
     uint8_t *out;     /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
     size_t out_bytes; /* length of the command written there; 0: no answer */
-    bool done;        /* messages may follow in both directions */
+    bool done;        /* the handshake is complete, so both sides may send messages */
 };
 
 struct zn_mechanism {
@@ -84,7 +84,7 @@ struct zn_zmtp {
 
     const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
     bool open;                            /* the handshake is done */
-    bool clear;                           /* open, and without encryption */
+    bool clear;                           /* the handshake is done, and frames are not encrypted */
     bool knows_ping;                      /* the other side has announced ZMTP 3.1 or later */
     /* The greeting is an MTU probe: it fails, but does not count as bad input. */
     bool is_mtu_probe;
