@@ -21,9 +21,9 @@ static inline uint64_t zn_checksum_difference(uint64_t a, uint64_t b, bool codes
     return (a - b) & (codes_only ? ZN_CHECKSUM_CODES : UINT64_MAX);
 }
 
-/* The checksums of the entries first_index..last_index. Each checksum covers one entry, except that
- * the first checksum covers all entries that the others leave over. A zeroed struct is an empty
- * list. */
+/* The checksums of the entries first_index..last_index. Each checksum covers one entry. If there
+ * are more entries than checksums, the first checksum covers several of the oldest entries. A
+ * zeroed struct is an empty list. */
 struct zn_checksum_list {
     uint64_t first_index, last_index;
     uint32_t version; /* the version of the program that applied the entries */

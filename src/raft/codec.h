@@ -19,7 +19,8 @@ struct zn_entries {
 };
 void zn_entries_free(struct zn_entries *e);
 
-/* Appends to the buffer. Returns 0, or ZMQNET_ENOMEM with the buffer unchanged. */
+/* Encodes a WAL record, and appends it to the buffer. Returns 0, or ZMQNET_ENOMEM with the buffer
+ * unchanged. */
 int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *record);
 /* Decodes and validates one record, and advances the reader past it. `promises` must have room for
  * ZN_RAFT_PEERS_MAX elements. */

@@ -83,16 +83,17 @@ struct zn_raft_peer {
 
     /* The responses that this replica owes the peer. */
     struct {
-        uint64_t term; /* the term of the request; 0: no response is due */
+        /* The term of the peer's PreVote request, or 0 if no response is due. */
+        uint64_t term;
         bool granted;
-        /* The term of the request if only a live leader could prevent granting it, and otherwise 0.
-         * The pre-vote is granted later if the leader is lost. */
+        /* The term of the peer's PreVote request if the only possible reason to deny it was a live
+         * leader, and otherwise 0. If that leader is lost, the pre-vote is granted then. */
         uint64_t eligible_term;
     } pre_vote;
     struct {
         bool due;
-        /* The candidate's term and log qualify it. The hard state records who actually got the
-         * vote. */
+        /* The peer's term and log qualify it for this replica's vote. Whether the peer actually got
+         * the vote is recorded in `voted_for` of the hard state. */
         bool eligible;
         struct zn_raft_request_vote request;
     } vote;
@@ -110,12 +111,15 @@ struct zn_raft_tracker {
     /* The configuration in effect. It is the latest one in the log (4.1), or during recovery a
      * later one from a peer. */
     struct zn_raft_command *configuration;
-    uint64_t configuration_index;        /* 0: the configuration came from a peer */
-    uint64_t members, voters, witnesses; /* sets of slots; each is a superset of the next */
+    /* The log index of `configuration`, or 0 if the configuration came from a peer. */
+    uint64_t configuration_index;
+    /* Sets of slots. Every witness is also a voter, and every voter is also a member. */
+    uint64_t members, voters, witnesses;
 
     int n; /* slots in use */
     struct zn_raft_peer peers[ZN_RAFT_PEERS_MAX];
-    /* The persistent part of each slot, with its member id. */
+    /* For each slot, the replica's member id and what that replica is known to have persisted. This
+     * is the only part of a slot that is written to the WAL. */
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
 };
 
@@ -127,8 +131,10 @@ struct zn_raft_follower {
     uint64_t match_index;   /* the log matches the leader's up to here, persisted or not */
     uint64_t acked_index;   /* the index that was last acknowledged to the leader */
     uint64_t round;         /* the leader's latest heartbeat round */
-    uint64_t dropped_index; /* the entry for which the log last had no room; or 0 */
-    bool ack_due;           /* send an acknowledgement even if acked_index has not advanced */
+    /* The index of the last entry from the leader that was dropped because the log was full, or 0.
+     * The follower asks for the entry again once the log has room. */
+    uint64_t dropped_index;
+    bool ack_due; /* send an acknowledgement even if acked_index has not advanced */
     bool rejection_due;
     bool snapshot_response_due;
     bool witness_response_due;
@@ -140,10 +146,16 @@ struct zn_raft_candidate {
     /* The set of replicas that voted for us in this term. It is empty unless the election is
      * undecided. */
     uint64_t votes;
-    uint64_t pre_votes;    /* the set that granted a pre-vote for the next term */
-    uint64_t requests_due; /* the set to which a request must still be sent */
-    bool drafted; /* This replica may campaign although it is not a voter. See can_campaign(). */
-    bool is_held; /* set by zn_raft_hold_campaign() */
+    /* The set of replicas that have granted us a pre-vote for the next term. */
+    uint64_t pre_votes;
+    /* The set of replicas to which a PreVote or RequestVote must still be sent. */
+    uint64_t requests_due;
+    /* This replica may campaign although it is not a voter, because a candidate with an older log
+     * has asked for its vote. During a membership change, it may be the only replica that can
+     * win. */
+    bool drafted;
+    /* The driver has forbidden this replica to start elections (zn_raft_hold_campaign()). */
+    bool is_held;
     uint64_t missing_index; /* as in struct zn_raft_status */
 };
 
@@ -157,28 +169,36 @@ struct zn_raft_disk_probe {
 struct zn_raft_leader {
     uint64_t round;        /* the heartbeat round, counted from 1 in each term */
     uint64_t heartbeat_us; /* when the next round is due */
-    bool needs_witness;    /* the full members that respond are not a majority */
-    int transferee;        /* the slot of the transfer's target, or ZN_RAFT_NO_SLOT */
+    /* The responsive full members are not a majority, so commits need a witness's
+     * acknowledgement. */
+    bool needs_witness;
+    int transferee; /* the slot of the transfer's target, or ZN_RAFT_NO_SLOT */
     enum zn_raft_leader_change transfer_cause;
     uint64_t transfer_deadline_us;
     struct zn_raft_disk_probe disk_probe;
     bool has_unfinished_work; /* see zn_raft_set_unfinished_work() */
-    uint64_t resign_after_us; /* limits the rate of transfers that the leader starts itself */
-    uint64_t time_us;         /* the time for new entries, as of the last zn_raft_set_clock() */
+    /* The leader starts no leadership transfer on its own before this time, which limits their
+     * rate. */
+    uint64_t resign_after_us;
+    uint64_t time_us; /* the time for new entries, as of the last zn_raft_set_clock() */
 };
 
 /* ---- in any role ---- */
 
 /* Tracks the state, other than entries, that has yet to be written to the WAL. */
 struct zn_raft_wal {
-    bool writing;         /* a record is in flight */
+    /* The driver is writing a record, and has not yet called zn_raft_persisted(). */
+    bool writing;
     bool state_dirty;     /* term, vote or member id have changed since the last record */
     bool state_writing;   /* a change of term, vote or member id is being written */
     bool witnessed_dirty; /* state.witnessed_index has changed since the last record */
     bool witnessed_writing;
-    bool is_rewrite_due; /* the next record replaces entries that may have been acknowledged */
-    /* A record is due at this time even if nothing above is dirty. 0 means that there is no such
-     * deadline. */
+    /* The next record rewrites the uncommitted entries (zn_raft_rewrite_uncommitted()). It must
+     * contain all of them, whatever their size, because they may already have been acknowledged. */
+    bool is_rewrite_due;
+    /* The time at which a record is due even if there is no new entry, term or vote, or 0 if there
+     * is no such deadline. It is set when a peer's promise changes, and by
+     * zn_raft_force_record(). */
     uint64_t flush_us;
 };
 
@@ -191,13 +211,18 @@ struct zn_raft_incoming {
     } phase;
     struct zn_raft_snapshot snapshot;
     uint64_t received_bytes;
-    /* Bytes that the driver has not written yet. They may belong to an earlier transfer. */
+    /* The size of the received chunks that the driver has not written yet. The chunks may belong to
+     * an earlier transfer. */
     uint64_t unwritten_bytes;
     uint32_t unwritten_n; /* the number of chunks that are not written yet */
-    bool inherited;       /* the transfer started in an earlier term or process */
+    /* The transfer started in an earlier term or before a restart, so the current leader may offer
+     * another snapshot instead. */
+    bool inherited;
 };
 
-/* Reads that were started at this replica: confirmed_id <= last_id. */
+/* The linearizable reads that were started at this replica. They have ascending ids. last_id is the
+ * newest read. The leader has confirmed the reads up to confirmed_id, which may be served once
+ * confirmed_index is applied. One ReadIndex request covers all earlier reads. */
 struct zn_raft_reads {
     uint64_t last_id;
     uint64_t requested_id; /* the id of the outstanding ReadIndex; 0: none */
@@ -209,26 +234,33 @@ struct zn_raft_reads {
 
 /* Leader leases (6.4.1). */
 struct zn_raft_lease {
-    bool enabled; /* never changes after startup */
+    /* This replica takes leases when it leads. The setting never changes after startup. */
+    bool enabled;
     uint64_t expires_us;
-    uint64_t round; /* the heartbeat round that will extend the lease; 0: the next round */
+    /* The heartbeat round that extends the lease once a majority has answered it. 0 means that the
+     * next round will be used. */
+    uint64_t round;
     uint64_t round_start_us;
     /* The TimeoutNow that started this candidacy said that the previous leader released its
      * lease. */
     bool predecessor_released;
-    uint64_t commit_after_us; /* when the leases of earlier leaders have expired */
+    /* A new leader commits nothing before this time, when the leases of earlier leaders have
+     * expired. */
+    uint64_t commit_after_us;
 };
 
 /* The state of recovery, which checks at startup that the data directory is as recent as the peers
  * remember. */
 struct zn_raft_recovery_state {
-    uint64_t nonce;        /* 0: recovery is over */
+    /* Identifies this recovery in requests and their responses. It is 0 once recovery is over. */
+    uint64_t nonce;
     uint64_t requests_due; /* the set of peers to which a request must be sent */
-    uint64_t responded;    /* the set that has responded, including this replica */
-    uint64_t seen;         /* the set of peers that have sent anything since startup */
+    /* The set of replicas that have answered the Recovery request. It includes this replica. */
+    uint64_t responded;
+    uint64_t seen; /* the set of peers that have sent anything since startup */
     uint64_t retry_us;
-    /* After this time, responses from a majority suffice. 0 means that the deadline is not set
-     * yet. */
+    /* Until this time, recovery waits for responses from all peers. Afterwards, responses from a
+     * majority suffice. 0 means that the deadline is not set yet. */
     uint64_t deadline_us;
     uint64_t adopted_index; /* the index reached by the peer whose configuration we adopted */
     uint64_t adopted_term;  /* the term of the entry at adopted_index */
@@ -271,7 +303,8 @@ struct zn_raft {
     int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */
     int elected_slot;     /* Like leader_slot, but it stays set until the term ends. */
     uint64_t election_us; /* when the election timer fires */
-    enum zn_raft_leader_change leader_change; /* for the status only */
+    /* Why the last leader ceased to lead. It is used only for the status. */
+    enum zn_raft_leader_change leader_change;
     struct zn_raft_follower follower;
     struct zn_raft_candidate candidate;
     struct zn_raft_leader leader;
@@ -420,13 +453,16 @@ bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message 
 /* read_index.c */
 
 void zn_raft_lease_on_elected(struct zn_raft *r);
-/* Call this when r->now_us has just been read from the clock, and is not a cached time. */
+/* Starts a new leader's wait for the leases of earlier leaders, if that wait is pending. Call it
+ * when r->now_us has just been read from the clock, because a cached time would shorten the
+ * wait. */
 void zn_raft_lease_on_fresh_time(struct zn_raft *r);
 void zn_raft_lease_on_heartbeat(struct zn_raft *r);
 void zn_raft_lease_extend(struct zn_raft *r);
 /* Releases the lease for the rest of the term. */
 void zn_raft_lease_release(struct zn_raft *r);
-/* Returns the value for the field `leases` of an outgoing message. */
+/* Returns whether a leader may hold a lease, for the field `leases` of an outgoing message of this
+ * type. */
 bool zn_raft_lease_may_exist(const struct zn_raft *r, enum zn_raft_message_type type);
 void zn_raft_recv_read_index(struct zn_raft *r, int from, const struct zn_raft_read_index *request);
 /* Assigns waiting reads to the next heartbeat round. Returns whether there were any. */

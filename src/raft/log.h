@@ -40,11 +40,12 @@ struct zn_raft_log {
     uint64_t configuration_index;
 };
 
-/* Returns 0 or ZMQNET_ENOMEM. */
+/* Initializes an empty log that may grow to `capacity` entries. Returns 0 or ZMQNET_ENOMEM. */
 int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity);
 void zn_raft_log_free(struct zn_raft_log *l);
 
-/* The next two functions require base <= index <= last. */
+/* zn_raft_log_entry() and zn_raft_log_term() return the entry at `index` and its term. They require
+ * base <= index <= last. */
 struct zn_raft_entry zn_raft_log_entry(const struct zn_raft_log *l, uint64_t index);
 uint64_t zn_raft_log_term(const struct zn_raft_log *l, uint64_t index);
 uint64_t zn_raft_log_last_term(const struct zn_raft_log *l);

@@ -46,7 +46,9 @@ struct zn_raft_request_vote {
 
 struct zn_raft_pre_vote_response {
     bool vote_granted;
-    uint64_t witnessed_index; /* the sender's witnessed_index, if the vote is not granted */
+    /* If the vote is denied, the last entry that the sender has acknowledged as a witness, or 0. It
+     * tells the candidate which entry it may be missing. */
+    uint64_t witnessed_index;
 };
 
 struct zn_raft_request_vote_response {
@@ -87,7 +89,9 @@ struct zn_raft_install_snapshot {
     uint64_t last_index;
     uint64_t last_term;
     uint64_t offset;
-    uint64_t chunk_bytes; /* 0: a heartbeat, which asks where to resume */
+    /* The length of the chunk. A request with length 0 is a heartbeat, which asks the follower at
+     * which offset the transfer should resume. */
+    uint64_t chunk_bytes;
     uint64_t total_bytes;
     uint64_t round;
 };
@@ -108,8 +112,9 @@ struct zn_raft_read_index_response {
     uint64_t index; /* the leader's commit index at some moment after the request arrived */
 };
 
-/* Recovery (ours, recovery.c) asks a peer what the sender has promised in the past, and who the
- * members are. */
+/* A replica sends a Recovery message (ours, recovery.c) at startup. It asks a peer which votes and
+ * entries the peer remembers of the sender, and who the members are. The answer shows whether the
+ * sender has lost data or was removed. */
 struct zn_raft_recovery {
     uint64_t nonce;
 };
@@ -129,17 +134,24 @@ struct zn_raft_recovery_response {
     const struct zn_raft_entry *configuration; /* NULL if the sender knows no configuration */
 };
 
-/* Witness (ours, witness.c): what a witness gets instead of AppendEntries. */
+/* A Witness message (ours, witness.c). The leader sends it instead of AppendEntries to a witness,
+ * which is a voter that stores no log. */
 struct zn_raft_witness {
-    uint64_t index; /* an entry of this term that is on the leader's disk; 0: none */
-    /* NULL unless the witness may lack the configuration */
+    /* The entry that the witness is asked to acknowledge, so that the witness counts towards the
+     * majority for that entry. It is an entry of the current term that is already on the leader's
+     * disk, so the leader can still get the witness's vote after a power failure. 0 means that
+     * there is no such entry yet. */
+    uint64_t index;
+    /* The leader's current configuration, or NULL. It is sent only while the witness may lack
+     * it. */
     const struct zn_raft_entry *configuration;
     uint64_t round;
 };
 
 struct zn_raft_witness_response {
-    /* The witness has durably recorded that a candidate needs this entry of this term to get its
-     * vote. 0 means none. */
+    /* The last entry of the current term that the witness has durably acknowledged. The witness
+     * denies its vote to candidates that lack this entry. 0 if there is no such entry, or if the
+     * acknowledgement is still being written. */
     uint64_t match_index;
     uint64_t round;
 };

@@ -47,7 +47,8 @@ struct zn_raft_progress {
     struct zn_raft_snapshot snapshot;
     uint64_t acked_bytes;
     uint64_t sent_bytes;
-    /* The driver did not send the last chunk. See zn_raft_first_chunk_dropped(). */
+    /* The driver did not send the first chunk of the snapshot, and is taking a new snapshot. See
+     * zn_raft_first_chunk_dropped(). */
     bool is_chunk_dropped;
 };
 

@@ -53,7 +53,9 @@ struct zn_raft_hard_state {
     uint64_t voted_for; /* the vote in this term; 0: nobody */
     uint64_t member_id; /* this replica's id, which is replaced after data loss */
     uint64_t leases; /* 1: a leader may hold a lease, so its successor must wait for the expiry */
-    uint64_t loss;   /* the last value passed to zn_raft_data_lost(); 0: none */
+    /* Identifies the last loss of data that was passed to zn_raft_data_lost(), or is 0. It prevents
+     * the same loss from replacing the member id twice. */
+    uint64_t loss;
     /* The last entry that this replica acknowledged as a witness, or 0 if there is none. */
     uint64_t witnessed_index, witnessed_term;
 };
@@ -62,8 +64,10 @@ struct zn_raft_hard_state {
 struct zn_raft_promise {
     uint64_t member_id; /* 0: unused */
     uint64_t term;
-    uint64_t voted_for;           /* the replica's vote in `term`; 0: unknown */
-    uint64_t log_index, log_term; /* an entry that was on its disk during `term`; 0: unknown */
+    uint64_t voted_for; /* the replica's vote in `term`; 0: unknown */
+    /* An entry that is known to have been on the replica's disk during `term`. Both are 0 if no
+     * such entry is known. */
+    uint64_t log_index, log_term;
 };
 
 /* A value for prev_term that matches no entry. */
@@ -124,7 +128,7 @@ struct zn_raft_options {
     struct zn_raft_partial_snapshot partial;
 };
 
-/* Returns 0 or ZMQNET_ENOMEM. */
+/* Creates the Raft state of one replica in *r. Returns 0 or ZMQNET_ENOMEM. */
 int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 
 /* Replays one WAL record. Call it after zn_raft_open() for each record in order. Records that the
@@ -269,8 +273,9 @@ void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
  * state. */
 void zn_raft_force_record(struct zn_raft *r);
 
-/* Makes the uncommitted entries part of the next record once more, so that older records need only
- * reach the commit index. Does nothing at a leader, or while a record is being written. */
+/* Writes the uncommitted entries again in the next record, so that older records are needed only
+ * for entries up to the commit index. Does nothing at a leader, or while a record is being
+ * written. */
 void zn_raft_rewrite_uncommitted(struct zn_raft *r);
 
 /* Completes an APPLY action. A leader announces the commit index only now, because clients have
@@ -333,7 +338,8 @@ int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
 /* Like zn_raft_propose(), for a command that was created earlier. `time_us` is the
  * zn_raft_time_us() of that moment, and becomes the time of the entry. */
 int zn_raft_propose_at(struct zn_raft *r, struct zn_raft_command *command, uint64_t time_us);
-/* Whether zn_raft_propose() and zn_raft_propose_at() would return anything but ZMQNET_ESTATE. */
+/* Whether this replica is the leader and is not transferring leadership. Otherwise
+ * zn_raft_propose() and zn_raft_propose_at() return ZMQNET_ESTATE. */
 bool zn_raft_takes_proposals(const struct zn_raft *r);
 
 /*
@@ -416,10 +422,13 @@ struct zn_raft_status {
      * plus one while no entry of the current term is committed here. */
     uint64_t catch_up_index;
     uint64_t snapshot_index;
-    /* The witness denies this replica its vote because this entry is missing here. Otherwise 0. */
+    /* The index of an entry that the witness has acknowledged, and for lack of which the witness
+     * denies this replica its vote. It is 0 if there is no such entry. */
     uint64_t missing_index;
     enum zmqnet_role role;
-    bool needs_witness; /* at the leader: the witness stands in for a member */
+    /* Set only at the leader. The responsive full members are not a majority, so commits need the
+     * witness. */
+    bool needs_witness;
     /* During recovery, `role` and `configuration` may briefly come from a peer. */
     bool is_recovering;
     /* A peer says that this replica was removed, or is the witness now. See zn_raft_restart(). */
@@ -452,7 +461,8 @@ struct zn_raft_member_status {
     bool is_active; /* has responded within an election timeout */
     bool is_impaired;
     bool is_less_fit; /* the member is less fit to lead than the leader */
-    bool caught_up;   /* may be promoted to voter */
+    /* The member's log is recent enough for the member to be promoted to voter. */
+    bool caught_up;
 };
 /* Returns the leader's view of a member. Any other replica knows only its own status, and returns
  * zeros for other members. */

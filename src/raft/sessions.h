@@ -31,7 +31,8 @@
 
 struct zn_sessions;
 
-/* Stored instead of the application's code if the reply was too long. */
+/* Stored as the `code` of a result, instead of the application's code, if the command's reply was
+ * too long. */
 #define ZN_SESSION_REPLY_TOO_LONG (-1)
 
 struct zn_session_result {
@@ -72,8 +73,9 @@ enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zm
  * replica has diverged, and must stop. */
 int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);
-/* Records the sequence numbers that a command confirms. Call it after zn_sessions_add(), whose
- * return values it shares. */
+/* Records that the client `origin` will never retry the sequence numbers in `confirmed`, so that
+ * their replies can be freed. Call it after zn_sessions_add(). Returns 0 or ZMQNET_ENOMEM, as that
+ * function does. */
 int zn_sessions_confirm(struct zn_sessions *sessions, uint64_t origin, struct zn_range confirmed);
 /* Returns the index of the last result that was added, or 0 if there was none. */
 uint64_t zn_sessions_last_index(const struct zn_sessions *sessions);

@@ -33,7 +33,8 @@ struct zn_disk_facts {
      * as free, because the snapshots that they replace will be deleted. */
     uint64_t available_bytes;
     struct zn_wal_usage wal;
-    /* The next three fields cover only the running logs. */
+    /* largest_snapshot_bytes, all_snapshots_bytes and uncovered_bytes count only the running
+     * logs. */
     uint64_t largest_snapshot_bytes;
     uint64_t all_snapshots_bytes;
     uint64_t uncovered_bytes; /* the size of the records that no snapshot covers */
@@ -49,7 +50,8 @@ struct zn_disk_budget {
     uint64_t reserve_bytes;
     uint64_t wal_bytes_max;       /* the limit on the segments in use; 0: there is no limit */
     uint64_t snapshots_bytes_max; /* the limit on all snapshots being written at one time */
-    /* The limit on the space that snapshots, or moves of records, could free (rule 3). */
+    /* The limit on wasted space, which is the space that taking snapshots or moving records out of
+     * the WAL could free. Above this limit, compaction starts (rule 3). */
     uint64_t garbage_bytes_max;
 };
 

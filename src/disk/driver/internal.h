@@ -72,7 +72,8 @@ struct zn_wal_job {
 /* A job for the subdirectory of any log. It runs in the worker of that log's store. If the log is
  * not open, the job runs in `unopened_worker`, which opens the log's files. */
 struct zn_log_job {
-    /* Must be first. Tells `run` whether an unopened log's metadata could be read. */
+    /* Must be the first member. For a log that is not open, job.rc tells `run` whether the log's
+     * metadata could be read. */
     struct zn_file_job job;
     struct zn_log_slot *slot;
     void (*end)(struct zn_directory *dir, struct zn_log_job *log_job);
@@ -94,8 +95,9 @@ void zn_jobs_submit_for_log(struct zn_directory *dir, struct zn_log_slot *slot,
 /* Ends one job of the directory's workers. Returns false if no job has finished. */
 bool zn_jobs_end_one(struct zn_directory *dir);
 
-/* Both functions queue a completion and return it, so that the caller can set the member of the
- * union. `fault` may be NULL. */
+/* zn_jobs_complete() queues the completion of a request, with the result of `job`. zn_jobs_notice()
+ * queues a notice, whose `fault` may be NULL. Both return the queued completion, so that the caller
+ * can set the member of the union. */
 struct zn_logstore_completion *zn_jobs_complete(struct zn_logstore *store,
                                                 enum zn_logstore_completion_type type,
                                                 const struct zn_file_job *job);
@@ -111,9 +113,10 @@ void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
  * can report it. */
 struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot);
 
-/* These functions implement rule 5 of logstore.h. zn_backoff_begin() starts a back-off.
- * zn_jobs_failed() also reports the failure, unless it was already reported. zn_jobs_track()
- * handles a job that has either succeeded or failed. */
+/* These functions delay the retry of failed work (rule 5 of logstore.h). zn_backoff_begin() starts
+ * the delay. zn_jobs_failed() starts the delay and reports the failure, unless it was already
+ * reported. zn_jobs_track() calls zn_jobs_failed() if the job has failed, and otherwise ends the
+ * delay and reports that failing work has recovered. */
 void zn_backoff_begin(struct zn_backoff *backoff, uint64_t now_us);
 void zn_jobs_failed(struct zn_logstore *store, enum zn_logstore_work work,
                     const struct zn_fault *fault);
@@ -129,7 +132,8 @@ void zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int
 struct zn_read_failures {
     int error; /* the errno; 0: no read has failed */
     uint64_t file_number;
-    unsigned n; /* only failures that are at least a second apart count */
+    /* The number of failed reads. Only failures that are at least a second apart count. */
+    unsigned n;
     uint64_t last_us;
 };
 
@@ -150,12 +154,15 @@ struct zn_damaged_log {
 
 /* Like zn_logstore_judge_read(), for the manifest or a segment. */
 bool zn_damaged_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault);
-/* If the directory was removed, both functions declare all its files damaged at once. */
+/* These functions check whether the data directory, or the log's subdirectory, was found to be
+ * removed. If so, they declare all files in it damaged at once. */
 void zn_damaged_files_check_directory(struct zn_directory *dir);
 void zn_damaged_files_check_subdirectory(struct zn_logstore *store);
-/* Returns how many runs of the log's history there are, up to the last run in a damaged file. */
+/* Returns how many of the oldest runs of the log's history must be dropped, so that the log no
+ * longer needs any damaged file. A run is the log's records in one file (disk/files/history.h). */
 size_t zn_damaged_files_count_runs(const struct zn_logstore *store);
-/* These functions report the events that complete a repair. */
+/* Call these functions when a file was rewritten, replaced or deleted by compaction. If that file
+ * was damaged, they clear the damage and send ZN_LOGSTORE_REPAIRED. */
 void zn_damaged_files_manifest_written(struct zn_directory *dir);
 void zn_damaged_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment);
 void zn_damaged_files_metadata_written(struct zn_logstore *store);
@@ -171,7 +178,9 @@ enum zn_metadata_part {
 };
 
 struct zn_metadata_change {
-    unsigned parts; /* only the fields of these parts are written */
+    /* A bit mask of enum zn_metadata_part. Only the fields that belong to these parts are
+     * written. */
+    unsigned parts;
     struct zn_bootstrap_record bootstrap;
     uint32_t shards_n;
     struct zn_blob *generations; /* the job drops this reference in the worker */
@@ -182,7 +191,8 @@ struct zn_metadata_writer {
     struct zn_metadata_change wanted; /* changes that wait for the next job */
     struct zn_metadata_job {
         struct zn_file_job job;
-        struct zn_metadata_change change; /* has no parts while the job is idle */
+        /* The change that is being written. change.parts is 0 while the job is idle. */
+        struct zn_metadata_change change;
     } job;
 };
 
@@ -201,12 +211,15 @@ struct zn_scrubber {
     struct zn_log_scrub_job {
         struct zn_log_job log_job;
         struct zn_scrub scrub;
-        /* Preserves an unopened log's trusted_snapshot between the steps. */
+        /* For a log that is not open, keeps `trusted_snapshot` of struct zn_logdir from one scrub
+         * step to the next, so that the snapshot is not validated again in each step. */
         uint64_t trusted_snapshot;
     } log;
-    struct zn_log_slot *slot;  /* the log that is being scrubbed; NULL: the WAL */
-    bool is_at_wal, is_at_log; /* whether each of the two jobs is running */
-    bool has_scrubbed;         /* the first pass is over */
+    struct zn_log_slot *slot; /* the log that is being scrubbed; NULL: the WAL */
+    /* Whether the job `wal`, and the job `log`, is running. */
+    bool is_at_wal, is_at_log;
+    /* The first scrub pass since startup has finished. */
+    bool has_scrubbed;
     struct zn_scrub_schedule schedule;
     uint64_t next_check_us;
 };
@@ -216,7 +229,9 @@ struct zn_quick_checker {
     struct zn_quick_check_job {
         struct zn_file_job job;
         uint64_t damaged_moved;
-        bool is_unsure; /* result: an update of the metadata has failed */
+        /* Result: an update of the metadata has failed, so one copy may be torn, and the metadata
+         * must be rewritten. */
+        bool is_unsure;
     } job;
     /* When the next check is due. It is 0 before the first tick, and UINT64_MAX while the job
      * runs. */
@@ -224,8 +239,9 @@ struct zn_quick_checker {
     bool has_damaged_backup; /* the copy of the backup is damaged, and that was reported */
 };
 
-/* Both functions start a quick check if one is due. Otherwise the first function may start the next
- * step of a pass. */
+/* zn_scrubber_tick() starts the quick check of the WAL if it is due, and otherwise may start the
+ * next step of a scrub pass. zn_scrubber_tick_log() starts the quick check of one log if it is
+ * due. */
 void zn_scrubber_tick(struct zn_directory *dir);
 void zn_scrubber_tick_log(struct zn_logstore *store);
 
@@ -234,7 +250,9 @@ void zn_scrubber_tick_log(struct zn_logstore *store);
 /* The space for one snapshot that is being written. */
 struct zn_reservation {
     uint64_t bytes;
-    uint64_t until_us; /* after this time, the log's next compaction ends the reservation */
+    /* The reservation ends after this time, as soon as no compaction of the log is running. Only
+     * then has the replaced snapshot been deleted. */
+    uint64_t until_us;
 };
 
 /* The accounting of disk space for one log. */
@@ -255,7 +273,9 @@ struct zn_space {
     uint64_t wanted_bytes, wanted_until_us;
     /* After zn_logstore_spend_reserve(), the reserve may be spent until this time. */
     uint64_t needed_until_us;
-    bool is_exact;           /* no snapshot has been written since the last measurement began */
+    /* The last measurement of the disk is exact, because no snapshot was being written during it
+     * and none has reserved space since. */
+    bool is_exact;
     uint64_t short_since_us; /* when the shortage of space started; 0: there is room */
     struct zn_room_ledger ledger;
 
@@ -269,10 +289,12 @@ struct zn_space {
     } job;
 };
 
-/* Makes the first budget, once the directory has its WAL. */
+/* Computes the first disk budget (budget.h). Call it once the directory's WAL has been
+ * recovered. */
 void zn_space_open(struct zn_directory *dir);
 void zn_space_tick(struct zn_directory *dir);
-/* Makes a new budget from what is known now. */
+/* Recomputes the disk budget (budget.h) from the last measurement of the disk, and the current
+ * sizes of the WAL and the snapshots. */
 void zn_space_divide(struct zn_directory *dir);
 /* Schedules a new measurement of the disk, because files were written or deleted. */
 void zn_space_changed(struct zn_directory *dir);
@@ -327,16 +349,26 @@ void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
 /* ---- compaction.c ---- */
 
 struct zn_compactor {
-    bool is_due;              /* a history has shrunk, a pin was released, or the budget is old */
-    uint64_t tallied_segment; /* the current segment at the last tally */
-    uint64_t snapshots_bytes; /* the size of the open logs' snapshots at the last tally */
-    uint64_t wal_first;       /* records before this segment should be moved; or 0 */
+    /* The compactor must determine again which segments are needed, because a log's history has
+     * shrunk, a reader has released a segment, or the disk budget is out of date. */
+    bool is_due;
+    /* The number of the WAL's current segment when the compactor last determined which segments are
+     * needed (zn_wal_begin_tally()). A new current segment makes it do so again. */
+    uint64_t tallied_segment;
+    /* The sum of snapshots.kept_bytes over the open logs, as of the last zn_wal_begin_tally().
+     * zn_wal_compact() uses it to decide how many segments to keep for recycling. */
+    uint64_t snapshots_bytes;
+    /* The records in the segments before this one should be moved out of the WAL, so that those
+     * segments can be deleted. 0 means that no move is needed. */
+    uint64_t wal_first;
 
     bool is_deleting;
     struct zn_deletion_job {
         struct zn_wal_job job;
         struct zn_checkpoint checkpoint;
-        uint64_t oldest_segment; /* 0: there was no successful deletion */
+        /* The job deletes the segments before this one. It is 0 before the first job, and after a
+         * job has failed. */
+        uint64_t oldest_segment;
     } deletion;
 
     struct zn_log_slot *moving; /* the log whose records are being moved, or NULL */
@@ -344,8 +376,9 @@ struct zn_compactor {
         struct zn_log_job log_job;
         struct zn_segment_pin pin;
         struct zn_move move;
-        /* The number after the log's last segment if the log's records may be abandoned, and
-         * otherwise 0. */
+        /* If the log is not running, its records are abandoned when they cannot be moved, and this
+         * is the number after the last segment with such records. It is 0 for a running log, whose
+         * records are never abandoned. */
         uint64_t wal_end;
         bool is_last_try;
         bool has_abandoned; /* result: the records were abandoned; the job's fault says why */
@@ -353,7 +386,8 @@ struct zn_compactor {
 };
 
 void zn_compactor_tick(struct zn_directory *dir);
-/* Pins the WAL from this segment on while a job reads it, and releases the pin. */
+/* zn_compactor_pin() prevents the deletion of this segment and of all later segments while a job
+ * reads them. zn_compactor_unpin() allows the deletion again. */
 void zn_compactor_pin(struct zn_log_slot *slot, struct zn_segment_pin *pin, uint64_t segment);
 void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
                         struct zn_segment_pin *pin);
@@ -367,7 +401,9 @@ struct zn_appender {
         ZN_APPENDER_WRITING,
         ZN_APPENDER_COMPLETED
     } state;
-    struct zn_batch batch;                          /* kept until it is durable */
+    /* The records of the next or current write. They are kept until they are durable, so that a
+     * failed write can be repeated. */
+    struct zn_batch batch;
     struct zn_log_slot *first, *last;               /* the logs in the batch, in order */
     struct zn_log_slot *first_asking, *last_asking; /* the logs that wait to append */
     uint64_t batch_us; /* when the batch started to wait for the disk */
@@ -375,8 +411,9 @@ struct zn_appender {
     int last_error;
     bool was_too_slow; /* the disk was too slow, and the delay was reported */
 
-    struct zn_worker worker; /* writes if io_uring or direct I/O is unavailable */
-    struct zn_write_job {    /* While WRITING, this job belongs to `worker` or to the ring. */
+    /* The thread that writes the batches if io_uring or direct I/O is unavailable. */
+    struct zn_worker worker;
+    struct zn_write_job { /* While WRITING, this job belongs to `worker` or to the ring. */
         struct zn_job job;
         struct zn_wal_write write;
         int error; /* in the state COMPLETED: 0, or an errno */
@@ -396,8 +433,9 @@ void zn_appender_poll(struct zn_directory *dir);
 
 /* ---- wal_recovery.c ---- */
 
-/* The state of waiting for an unreadable file, which may still be valid. All zero: there is no
- * wait. */
+/* The state of a recovery that is waiting for a file that it cannot read. The file is not
+ * quarantined at once, because it may still be valid. All zero means that the recovery is not
+ * waiting. */
 struct zn_wait {
     struct zn_fault unreadable;
     unsigned failures_n;           /* consecutive failures to read the `unreadable` file */
@@ -412,31 +450,39 @@ struct zn_wal_recovery {
         /* The results. */
         struct zn_wal wal;
         struct zn_wal_index index;
-        struct zn_fault quarantine_cause; /* code 0: the job has quarantined nothing */
+        /* Why the job has quarantined files. The code is 0 if it has quarantined nothing. */
+        struct zn_fault quarantine_cause;
     } job;
     bool is_busy;    /* the job is running */
     bool is_settled; /* zn_wal_settle() has succeeded */
     struct zn_wait wait;
 };
 
-/* Call this after each failure. Returns whether it is time to ask if the log can survive without
- * the file. */
+/* Counts a failed attempt of a recovery to read the file in `fault`. Returns true if the file has
+ * failed so often that the log should be asked whether it can survive without the file
+ * (ZN_LOGSTORE_UNREADABLE). */
 bool zn_wait_note_failure(struct zn_wait *wait, struct zn_backoff *backoff,
                           const struct zn_fault *fault);
-/* Whether a recovery may quarantine the file in `fault`. `cause` is the fault that caused the first
- * quarantine, or has the code 0. */
+/* Whether a recovery may quarantine the file in `fault`. A corrupt file qualifies if `may_lose` is
+ * set. An unreadable file qualifies only if `quarantinable` names it, and this recovery has
+ * quarantined nothing yet. `cause` is the fault behind the recovery's first quarantine, or has the
+ * code 0 if there was none. */
 bool zn_may_quarantine(const struct zn_fault *fault, bool may_lose,
                        const struct zn_fault *quarantinable, const struct zn_fault *cause);
 /* Adds the cause of a quarantine to the text of a later fault. `when` is "while" or "after". */
 void zn_mention_quarantine(struct zn_fault *fault, const char *when, const struct zn_fault *cause);
 
-/* Call these at startup, before and after the recovery of each log. Both block, and do their work
- * only once. They also return 0 if the directory must wait for an unreadable file, and so has no
- * WAL yet. */
+/* These functions recover the WAL at startup. Call zn_wal_recovery_scan(), which verifies and
+ * indexes the segments, before the recovery of each log. Call zn_wal_recovery_settle(), which makes
+ * the records durable, afterwards. Both block, and do their work only once for each directory. They
+ * also return 0 if the directory must wait for an unreadable file, in which case dir->has_wal is
+ * false. */
 int zn_wal_recovery_scan(struct zn_directory *dir, bool may_lose, struct zn_fault *fault);
 int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault);
-/* These functions are for a directory that has no WAL yet. Call the second function when a log has
- * said that it can survive without the unreadable file. */
+/* These functions are for a directory whose WAL could not be recovered at startup, because a file
+ * of the WAL was unreadable. zn_wal_recovery_retry_if_due() repeats the recovery once its back-off
+ * has ended. zn_wal_recovery_give_up_if_agreed() lets the recovery quarantine that file, if all
+ * waiting logs have agreed with zn_logstore_give_up_file(). Call it whenever a log agrees. */
 void zn_wal_recovery_retry_if_due(struct zn_directory *dir);
 void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
 
@@ -450,18 +496,26 @@ struct zn_log_slot {
     uint64_t storage_id;       /* 0: the manifest does not name the log */
     struct zn_logstore *store; /* NULL: the log is not open */
     bool was_opened;           /* this process has opened the log at some time */
-    bool is_deleting;          /* no further zn_log_job may start */
-    struct zn_history history; /* includes moved records only while store->has_log */
+    /* The log is being deleted, so no further struct zn_log_job may start for it. */
+    bool is_deleting;
+    /* Where the log's records are. Records that were moved out of the WAL are included only while
+     * the log is open and recovered (store->has_log). */
+    struct zn_history history;
     struct zn_segment_pin *pins;
-    unsigned failed_moves_n; /* consecutive failures due to a damaged file */
-    uint64_t failed_move_us; /* when the last move failed */
+    /* How many consecutive attempts to move the log's records out of the WAL have failed because of
+     * a damaged file. */
+    unsigned failed_moves_n;
+    /* When the last attempt to move the log's records out of the WAL ended. */
+    uint64_t failed_move_us;
     bool is_asking, is_in_batch;
     struct zn_log_slot *next_asking, *next_in_batch;
 };
 
 struct zn_directory {
-    struct zn_directory *next;   /* the next directory in `stores` */
-    struct zn_logstores *stores; /* NULL until a store is attached, and when the last has left */
+    struct zn_directory *next; /* the next directory in `stores` */
+    /* The stores of the node. NULL until the first store is attached, and again after the last
+     * store has left the loop. */
+    struct zn_logstores *stores;
     /* Counts the log stores that are not finished. The last one closes the directory. */
     atomic_uint owners_n;
     struct zn_ring_loop loop; /* lets the workers wake the event loop */
@@ -477,7 +531,8 @@ struct zn_directory {
     /* Runs the jobs for logs that are not open. Those jobs may be slow, and must not delay the
      * preallocation of the next segment in `worker`. */
     struct zn_worker unopened_worker;
-    struct zn_wal wal; /* closed until has_wal */
+    /* The WAL. It is closed until its recovery has succeeded, which sets has_wal. */
+    struct zn_wal wal;
     bool has_wal;
     struct zn_backoff backoffs[ZN_WORKS_N];
 
@@ -501,12 +556,13 @@ struct zn_directory {
     } checkpointer;
 };
 
-/* These functions block, and are called at startup. The first one sets *dir to an existing
- * directory of `stores` if the path leads there, and to a new one otherwise. `stores` may be NULL.
- * Unless *dir is NULL, the caller must call zn_directory_release(), even after an error. */
+/* Opens the data directory at `path`. If `stores`, which may be NULL, already contains that
+ * directory, *dir is set to the existing one. Unless *dir is NULL, the caller must call
+ * zn_directory_release(), even after an error. Blocks, and is called at startup. */
 int zn_directory_acquire(struct zn_directory **dir, const struct zn_logstores *stores,
                          const char *path, struct zn_fault *fault);
-/* Like zn_datadir_lock(). */
+/* Locks the data directory and reads its manifest, like zn_datadir_lock(). Blocks, and is called at
+ * startup. */
 int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault);
 /* Finds the slot of this log, or adds one. Returns NULL if memory is short. */
 struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name);
@@ -515,8 +571,8 @@ void zn_directory_attach(struct zn_directory *dir, struct zn_logstores *stores);
 /* Whether the store may leave the loop: either other stores remain, or the directory has no work in
  * progress. */
 bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_logstore *store);
-/* Any thread may call this once the caller's store has left the loop. The last call blocks, and
- * closes the files. */
+/* Drops one store's reference to the directory. Any thread may call it once that store has left the
+ * loop. Dropping the last reference blocks, and closes the files. */
 void zn_directory_release(struct zn_directory **dir);
 void zn_directory_assert_invariants(const struct zn_directory *dir);
 
@@ -527,9 +583,11 @@ struct zn_recovery_job {
     struct zn_recovery_reader reader;
     bool may_lose;                 /* other members can resend lost data */
     struct zn_fault quarantinable; /* as in struct zn_wait */
-    uint64_t first_new;            /* the first segment that can get new records; 0: no WAL yet */
-    struct zn_history in_wal;      /* a copy of the log's runs in the WAL */
-    struct zn_log_origin origin;   /* `origin` and `bootstrap` are for zn_logstore_begin_log() */
+    /* The number of the first segment that this process writes, or 0 if the WAL has not been
+     * recovered yet. */
+    uint64_t first_new;
+    struct zn_history in_wal;    /* a copy of the log's runs in the WAL */
+    struct zn_log_origin origin; /* `origin` and `bootstrap` are for zn_logstore_begin_log() */
     struct zn_bootstrap_record bootstrap;
     struct zn_claim claim; /* `claim` and `log` are for zn_logstore_create() */
     const char *log;       /* the name of the log */
@@ -538,18 +596,24 @@ struct zn_recovery_job {
     struct zn_history history;
     uint64_t storage_id, moved_first, moved_end;
     struct zn_recovered recovered;
-    struct zn_fault loss_cause;       /* code 0: the WAL has all the log's records */
-    struct zn_fault quarantine_cause; /* code 0: the job has quarantined nothing */
+    /* Why the WAL lacks records of the log. The code is 0 if no record is missing. */
+    struct zn_fault loss_cause;
+    /* Why the job has quarantined files. The code is 0 if it has quarantined nothing. */
+    struct zn_fault quarantine_cause;
     bool has_quarantine; /* files are in quarantine, possibly from an earlier startup */
     size_t released_n;   /* the number of quarantined files that were deleted */
 };
 
 struct zn_opener {
     struct zn_recovery_job job;
-    bool is_busy;        /* the job is running */
-    struct zn_wait wait; /* the wait for a file that only this log needs */
-    bool awaits_wal;     /* the log waits for a file that all logs need */
-    bool can_do_without; /* the log can survive without the unreadable file */
+    bool is_busy; /* the job is running */
+    /* The state of waiting for an unreadable file that only this log needs. */
+    struct zn_wait wait;
+    /* The log is waiting for the recovery of the WAL, which cannot read one of the WAL's files. */
+    bool awaits_wal;
+    /* zn_logstore_give_up_file() was called: the log can survive without the file that the recovery
+     * cannot read. */
+    bool can_do_without;
     /* The subdirectory belongs to no log, so the store did not wait for the WAL. The WAL has since
      * been recovered, and the subdirectory has yet to be compared with it. */
     bool must_check_wal;
@@ -573,7 +637,9 @@ struct zn_logstore {
     struct zn_worker worker;
     struct zn_logdir files; /* belongs to the worker from attach until drain */
     bool has_log;           /* the subdirectory belongs to a log, and has been recovered */
-    uint64_t moved_end;     /* as in the metadata, except during a move */
+    /* The number after the log's last file of moved records. It equals moved_end in the metadata,
+     * except while records are being moved. */
+    uint64_t moved_end;
     struct zn_completions completions;
     bool is_listed_as_due;
     struct zn_logstore *next_due;
@@ -593,7 +659,7 @@ static inline bool zn_log_slot_runs(const struct zn_log_slot *slot)
     return slot->store && !slot->store->is_stopped;
 }
 
-/* Returns NULL unless the log is running, and has been recovered. */
+/* Returns the store of the slot's log, or NULL unless the log is running and has been recovered. */
 static inline struct zn_logstore *zn_log_slot_running_store(const struct zn_log_slot *slot)
 {
     return zn_log_slot_runs(slot) && slot->store->has_log ? slot->store : NULL;

@@ -11,14 +11,16 @@
 /* A snapshot that takes longer than this counts as slow. It is reported but not aborted, and other
  * snapshots no longer wait for it. */
 #define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)
-/* The shards of a log divide this amount among them, and each shard uses its share instead of
- * ZN_SNAPSHOT_WAL_BYTES. A share is at least ZN_SHARD_WAL_BYTES_MIN. */
+/* The number of WAL bytes at which snapshots become due, for all shards of a log together. Each
+ * shard uses its share instead of ZN_SNAPSHOT_WAL_BYTES. A share is at least
+ * ZN_SHARD_WAL_BYTES_MIN. */
 #define ZN_SHARDS_WAL_BYTES (256u << 20)
 /* The maximum size of the records that one job moves out of the WAL, unless a single segment
  * contains more. */
 #define ZN_MOVE_BYTES (64u << 20)
-/* A log that is not running loses its records in the WAL after this many moves, a second apart,
- * have found its subdirectory missing or corrupt. */
+/* The records of a log that is not running are moved from the WAL to its subdirectory. If this many
+ * attempts, a second apart, find the subdirectory missing or corrupt, the log loses those
+ * records. */
 #define ZN_ABANDON_TRIES 60
 /* A record that has waited this long for the disk is reported. */
 #define ZN_SLOW_WRITE_US (5 * ZN_SECOND)

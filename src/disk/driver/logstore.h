@@ -67,15 +67,18 @@ void zn_logstores_init(struct zn_logstores *stores, struct zn_ring_loop loop);
 /* Each kind of work has its own back-off. */
 enum zn_logstore_work {
     ZN_WORK_APPEND,
-    ZN_WORK_PREALLOCATION, /* the end of a failure is reported as APPEND, with the next record */
+    /* Preallocating the next segment. When it works again, the next record reports that as
+     * ZN_LOGSTORE_WORKING for ZN_WORK_APPEND. */
+    ZN_WORK_PREALLOCATION,
     ZN_WORK_MANIFEST,
     ZN_WORK_METADATA,
     ZN_WORK_MOVE,
     ZN_WORK_INSTALL,
     ZN_WORK_COMPACTION,
-    ZN_WORK_RESERVE,  /* keeping room for entries beside the reserve for compaction */
-    ZN_WORK_RECOVERY, /* may also end with QUARANTINED instead of WORKING */
-    ZN_WORK_RELEASE,  /* deleting quarantined files; ends with RELEASED, not WORKING */
+    ZN_WORK_RESERVE, /* keeping room for entries beside the reserve for compaction */
+    /* Retrying a recovery. Its failure ends with ZN_LOGSTORE_WORKING or ZN_LOGSTORE_QUARANTINED. */
+    ZN_WORK_RECOVERY,
+    ZN_WORK_RELEASE, /* deleting quarantined files; ends with RELEASED, not WORKING */
     /* A failure of the following work is reported as a damaged file, and not as FAILING. */
     ZN_WORK_REPLAY,
     ZN_WORK_SCRUB,
@@ -110,20 +113,26 @@ enum zn_logstore_completion_type {
     ZN_LOGSTORE_DAMAGED_FILE,    /* file, fault: the file needs a repair */
     /* fault: the copy of a backup is damaged, and the log has not started yet */
     ZN_LOGSTORE_DAMAGED_BACKUP,
-    ZN_LOGSTORE_REPAIRED,     /* file: the damaged file has been repaired */
-    ZN_LOGSTORE_SCRUBBED,     /* scrubbed: a pass has ended */
-    ZN_LOGSTORE_DAMAGED_COPY, /* fault: one copy of a mirror; the other copy replaces it */
-    ZN_LOGSTORE_TORN,         /* file: recovery has dropped the file's torn last batch */
-    ZN_LOGSTORE_QUARANTINED,  /* fault: why files were quarantined */
-    ZN_LOGSTORE_LOSS,         /* fault: the subdirectory and the WAL do not match */
-    ZN_LOGSTORE_UNREADABLE,   /* recovery keeps failing: see zn_logstore_give_up_file() */
-    ZN_LOGSTORE_RELEASED,     /* the files in quarantine are deleted */
+    ZN_LOGSTORE_REPAIRED, /* file: the damaged file has been repaired */
+    /* scrubbed: the scrubber has finished a pass over all files */
+    ZN_LOGSTORE_SCRUBBED,
+    /* fault: one of the two copies in the manifest or the metadata is damaged, and is replaced from
+     * the other copy */
+    ZN_LOGSTORE_DAMAGED_COPY,
+    ZN_LOGSTORE_TORN,        /* file: recovery has dropped the file's torn last batch */
+    ZN_LOGSTORE_QUARANTINED, /* fault: why files were quarantined */
+    ZN_LOGSTORE_LOSS,        /* fault: the subdirectory and the WAL do not match */
+    ZN_LOGSTORE_UNREADABLE,  /* recovery keeps failing: see zn_logstore_give_up_file() */
+    ZN_LOGSTORE_RELEASED,    /* the files in quarantine are deleted */
 
     /* Notices about another log in the same directory, which is not running. `fault` names its
      * subdirectory. */
-    ZN_LOGSTORE_UNOPENED,            /* the program has not opened that log, or failed to */
-    ZN_LOGSTORE_UNOPENED_IS_DAMAGED, /* the scrubber has found a damaged file there */
-    ZN_LOGSTORE_ABANDONED, /* that log's records could not be moved, and are quarantined */
+    /* The program has not opened the other log, or has failed to open it. */
+    ZN_LOGSTORE_UNOPENED,
+    /* The scrubber has found a damaged file in the other log's subdirectory. */
+    ZN_LOGSTORE_UNOPENED_IS_DAMAGED,
+    /* The other log's records could not be moved out of the WAL, and are quarantined. */
+    ZN_LOGSTORE_ABANDONED,
 };
 
 /* What a recovery has found, in addition to the records. */
@@ -189,7 +198,9 @@ bool zn_logstore_backs_off(const struct zn_logstore *store, enum zn_logstore_wor
 struct zn_file_job {
     struct zn_job job; /* must be the first member */
     struct zn_logdir *files;
-    bool is_suspended; /* the files are closed before and after the job */
+    /* The store holds no descriptor between jobs, so the subdirectory is opened before this job and
+     * closed after it. */
+    bool is_suspended;
     /* Runs in the file worker, and returns `rc`. */
     int (*run)(struct zn_logdir *files, struct zn_file_job *job);
     /* Runs afterwards in the loop. It may free the job, or submit it again. */
@@ -314,10 +325,11 @@ void zn_logstore_begin_log(struct zn_logstore *store, const struct zn_log_origin
                            const struct zn_bootstrap_record *record);
 /* Whether the recovery is waiting for a file that cannot be read. */
 bool zn_logstore_awaits_file(const struct zn_logstore *store);
-/* Tells the store that the log can survive without this replica's files. After ZN_UNREADABLE_TRIES,
- * the store then tries once more, and quarantines the file if that fails. A shared segment is
- * quarantined only when every log that waits for it has called this function. There is no
- * completion if the wait continues, or if the store has stopped. */
+/* Answers ZN_LOGSTORE_UNREADABLE: the log can survive without this replica's files, so the file
+ * that the recovery cannot read may be given up. After ZN_UNREADABLE_TRIES failed reads, the store
+ * then tries once more, and quarantines the file if that fails. A shared segment is quarantined
+ * only when every log that waits for it has called this function. There is no completion if the
+ * wait continues, or if the store has stopped. */
 void zn_logstore_give_up_file(struct zn_logstore *store);
 /* Deletes the quarantined files that no other log needs, unless this work is backing off. The
  * result is reported only in notices. */
@@ -344,7 +356,8 @@ struct zn_entries_read {
     struct zn_file_job job; /* must be the first member */
     /* The caller sets `first` and `cursor`, and frees the entries. */
     struct zn_wal_entries wal;
-    bool is_replay;   /* recovery has seen the entries, so they must exist */
+    /* The read is part of a replay. Recovery has already seen the entries, so they must exist. */
+    bool is_replay;
     bool is_given_up; /* result: the read has failed, and its file is damaged */
 
     /* Private. */
@@ -360,10 +373,13 @@ bool zn_logstore_has_entry(const struct zn_logstore *store, uint64_t index, uint
 bool zn_logstore_read_entries(struct zn_logstore *store, struct zn_entries_read *read,
                               uint64_t last);
 
-/* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
+/* ---- the metadata ---- */
 
-/* `shards_n` and `generations` are as in struct zn_metadata. The store takes over the caller's
- * reference to `generations`. */
+/* These functions durably write the bootstrap record, or the divergence alarm, to the log's
+ * metadata. They end in ZN_LOGSTORE_BOOTSTRAP_SAVED and ZN_LOGSTORE_ALARM_SAVED. Each function may
+ * have only one request outstanding. After a failure of either, the caller must wait for the
+ * back-off of ZN_WORK_METADATA. `shards_n` and `generations` are as in struct zn_metadata. The
+ * store takes over the caller's reference to `generations`. */
 void zn_logstore_save_bootstrap(struct zn_logstore *store, const struct zn_bootstrap_record *record,
                                 uint32_t shards_n, struct zn_blob *generations);
 void zn_logstore_save_alarm(struct zn_logstore *store, const struct zn_alarm *alarm);
@@ -381,8 +397,9 @@ void zn_logstore_publish_snapshot(struct zn_logstore *store,
                                   const struct zn_raft_snapshot *snapshot, bool is_backup,
                                   int error);
 
-/* Call this before each chunk of a snapshot, with the length that is still to come. Returns false
- * if the disk has no room for that now, and then the chunk must be dropped. */
+/* Reserves disk space for a snapshot from the leader. Call it before writing each chunk, with the
+ * length that is still to come. Returns false if the disk has no room for that now, and then the
+ * chunk must be dropped. */
 bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes);
 /* Copies a chunk from the leader, and writes it. If the write fails, the installation fails later.
  * If memory is short, returns false, and there is no completion. */
@@ -395,9 +412,10 @@ void zn_logstore_install_snapshot(struct zn_logstore *store,
 /* Tells the store that Raft now relies on this published or installed snapshot, so compaction may
  * rely on it too. */
 void zn_logstore_adopt_snapshot(struct zn_logstore *store, const struct zn_raft_snapshot *snapshot);
-/* These functions drop a damaged snapshot that nobody needs. The first sets the snapshot index to
- * 0. The second deletes the file, and must be repeated until the snapshot no longer counts as
- * damaged. No snapshot may be taken or installed meanwhile. */
+/* These functions drop the latest snapshot if it is damaged and nobody needs it.
+ * zn_logstore_forget_snapshot() sets the store's snapshot index to 0.
+ * zn_logstore_discard_snapshot() then deletes the file, and must be repeated until the snapshot no
+ * longer counts as damaged. No snapshot may be taken or installed meanwhile. */
 void zn_logstore_forget_snapshot(struct zn_logstore *store);
 void zn_logstore_discard_snapshot(struct zn_logstore *store);
 
@@ -417,8 +435,9 @@ struct zn_chunk_read {
 };
 
 void zn_logstore_read_chunk(struct zn_logstore *store, struct zn_chunk_read *read);
-/* Call this in the completion of a failed read if the file must exist, which only the caller knows.
- * Returns whether the file now counts as damaged. */
+/* Counts a failed read against the file in `fault`, and returns whether the file now counts as
+ * damaged. Call it in the completion of the read, but only if the file must exist, which only the
+ * caller knows. */
 bool zn_logstore_judge_read(struct zn_logstore *store, const struct zn_fault *fault);
 
 /* ---- compaction ---- */
@@ -437,8 +456,9 @@ bool zn_logstore_compact(struct zn_logstore *store, uint64_t kept_bytes, const u
 uint64_t zn_logstore_room_bytes(const struct zn_logstore *store);
 /* Whether there has been no room for the longest entry for some seconds. */
 bool zn_logstore_is_short_of_space(const struct zn_logstore *store);
-/* Whether compaction has failed for some seconds to make room for the longest entry. Unlike the
- * reported shortage, this ends as soon as there is such room, because waiting then helps again. */
+/* Whether compaction has failed for some seconds to make room for the longest entry. Unlike
+ * zn_logstore_is_short_of_space(), it becomes false as soon as there is such room, because waiting
+ * for room then helps again. */
 bool zn_logstore_is_out_of_room(const struct zn_logstore *store);
 /* Whether the directory can take further logs with this total size, and would then still have room
  * for entries. `largest_bytes` is the size of the largest of them. */
@@ -450,7 +470,8 @@ void zn_logstore_want_room(struct zn_logstore *store, uint64_t bytes);
 /* Tells the directory that the log cannot continue without the records that wait for the full WAL
  * (rule 4 of budget.h). The caller must repeat this at least every ZN_RAFT_RETRY_US. */
 void zn_logstore_spend_reserve(struct zn_logstore *store);
-/* Returns the ledger, which the directory stores for its logs but never reads. It is valid until
+/* Returns the ledger in which the directory's logs share the free space of the other replicas
+ * (room_ledger.h). The directory only stores the ledger, and never reads it. It is valid until
  * zn_logstore_finish(). */
 struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store);
 
@@ -458,11 +479,13 @@ struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store);
 
 /* The damaged files that the running replica must replace. */
 struct zn_damaged_files {
-    bool mirror;                  /* the manifest or the metadata; the store rewrites it itself */
+    /* The manifest or the metadata is damaged. The store rewrites these files itself. */
+    bool mirror;
     uint64_t snapshot_index;      /* the latest snapshot's index if it is damaged, or 0 */
     uint64_t last_snapshot_index; /* the index of the last damaged snapshot, for compaction */
     bool segment;                 /* a segment is damaged, whichever logs have records in it */
-    bool records;                 /* this log has records in a damaged file, or in an earlier one */
+    /* This log has records in a damaged file, or in a file that precedes a damaged one. */
+    bool records;
 };
 
 struct zn_damaged_files zn_logstore_damaged_files(const struct zn_logstore *store);
@@ -522,9 +545,9 @@ void zn_logstore_leave(struct zn_logstore *store);
  * the writes in the ring, and detaches all stores. */
 void zn_logstores_drain(struct zn_logstores *stores);
 
-/* The remaining functions may be called in any one thread, once the store has left the loop or if
- * no loop has ever run. This function blocks until all jobs of the store have ended. Take their
- * completions afterwards. */
+/* Blocks until all jobs of the store have ended. Take their completions afterwards. This function,
+ * zn_logstore_finish() and zn_logstore_close() may be called in any one thread, once the store has
+ * left the loop or if no loop has ever run. */
 void zn_logstore_drain(struct zn_logstore *store);
 /* Closes the files. The last store of a directory also records where the WAL ends. Blocks, and is
  * idempotent. A stopped store that has never had a request needs no zn_logstore_drain() first, and

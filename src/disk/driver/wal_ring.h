@@ -53,10 +53,10 @@ struct zn_wal_ring {
     } round[ZN_RING_WRITES_MAX];
 };
 
-/* All these functions must be called in the loop. This one adds a write to the round, and opens the
- * ring on its first call. Each WAL may have only one write in flight. Returns false if io_uring is
- * unavailable, as in Docker's default profile. In that case nothing was written, and the ring will
- * never write anything. */
+/* Adds a write to the current round, and opens the ring on the first call. Each WAL may have only
+ * one write in flight. Returns false if io_uring is unavailable, as in Docker's default profile. In
+ * that case nothing was written, and the ring will never write anything. Like all functions of the
+ * ring, it must be called in the loop. */
 bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag);
 /* Call this after adding the last write of a round. */
 void zn_wal_ring_end_round(struct zn_wal_ring *ring);

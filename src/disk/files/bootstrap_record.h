@@ -74,11 +74,20 @@ struct zn_prepare_vote {
 
 struct zn_bootstrap_record {
     struct zn_identity identity;
-    uint64_t backup_id;          /* the id of the backup from which the log started; 0: none */
-    struct zn_prepare_vote vote; /* all zero once the log id is known */
-    bool log_exists;             /* there is evidence of a log, even if its id is unknown */
-    bool has_run;                /* sharded logs only: every shard has had a leader */
-    bool has_yielded;            /* this copy has yielded to another log or generation */
+    uint64_t backup_id; /* the id of the backup from which the log started; 0: none */
+    /* This replica's vote in the two-phase commit that bootstraps the log. It is all zero once the
+     * log id is known. */
+    struct zn_prepare_vote vote;
+    /* The replica has evidence that the log was already bootstrapped, even if it does not know the
+     * log's id. It therefore must not bootstrap an empty log. */
+    bool log_exists;
+    /* Used only by sharded logs. Some replica has seen a leader for every shard, so the log's
+     * initial start is complete. From then on, a restore of the whole log no longer starts shards
+     * from the backup, because the shards may have newer data. */
+    bool has_run;
+    /* This replica has stopped serving its copy of the log, because a peer has a log that was
+     * restored from this log, or a later generation of this shard (log/protocols/identity.h). */
+    bool has_yielded;
 };
 
 #endif

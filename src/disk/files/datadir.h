@@ -56,7 +56,8 @@ struct zn_datadir {
     dev_t device; /* with `inode`, shows whether another path leads to this directory */
     ino_t inode;
     uint64_t wal_id;
-    /* An update found that the directory had been removed. The caller may clear this flag. */
+    /* An update of the manifest found that the directory had been removed. The caller may clear
+     * this flag. */
     atomic_bool was_removed;
     /* The number after the last segment to which this process has written, or 0. */
     atomic_ullong wal_end;
@@ -68,13 +69,17 @@ struct zn_datadir {
      * directory. */
     char real_path[PATH_MAX];
     int lock_fd;
-    /* While mirror.is_unsure is set, even an unchanged checkpoint is written. */
+    /* The state of the manifest's file. While mirror.is_unsure is set, the file may differ from
+     * memory, so even an unchanged checkpoint is written. */
     struct zn_mirror mirror;
-    struct zn_manifest manifest; /* as of the last successful update */
-    /* The entries may be newer than the last successful update. In that case mirror.is_unsure is
-     * set. */
+    /* The manifest as it was last read or successfully written. */
+    struct zn_manifest manifest;
+    /* The manifest's table of logs. It may contain changes that are not on disk yet, in which case
+     * mirror.is_unsure is set. */
     struct zn_manifest_entries entries;
-    bool may_have_quarantine; /* if false, a checkpoint need not list the directory */
+    /* The directory may contain quarantined segments. If false, a checkpoint need not list the
+     * directory to look for them. */
+    bool may_have_quarantine;
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \

@@ -32,8 +32,8 @@ uint64_t zn_checksum(const void *data, size_t bytes, uint64_t seed);
 
 /* Adds the stamp and the last checksum to a header whose fields are in place. */
 void zn_header_seal(uint8_t *header, size_t bytes, const char *magic);
-/* Checks only the first ZN_STAMP_BYTES of a header, because the length of the header may differ
- * between versions. */
+/* zn_stamp_check() checks only the magic, the version and their checksum, because the length of the
+ * header may differ between versions. zn_header_check() checks the whole header. */
 int zn_stamp_check(const uint8_t *header, const char *magic, const char *file,
                    struct zn_fault *fault);
 int zn_header_check(const uint8_t *header, size_t bytes, const char *magic, const char *file,

@@ -53,9 +53,9 @@ void zn_history_free(struct zn_history *history);
 /* Returns the number of runs that are in files of moved records, or in WAL segments before
  * `segment`. */
 size_t zn_history_count_before(const struct zn_history *history, uint64_t segment);
-/* The first function returns the size of the records for the entries up to `index`, and the second
- * for the entries after `index`. Both are estimates, which assume that all entries of a run are
- * equally long. */
+/* zn_run_bytes_up_to() returns the size of a run's records for the entries up to `index`.
+ * zn_history_bytes_after() returns the size of a history's records for the entries after `index`.
+ * Both are estimates, which assume that all entries of a run are equally long. */
 uint64_t zn_run_bytes_up_to(const struct zn_run *run, uint64_t index);
 uint64_t zn_history_bytes_after(const struct zn_history *history, uint64_t index);
 /* Returns the number of runs that a snapshot at this index covers. */
@@ -102,7 +102,8 @@ struct zn_wal_cursor {
     uint64_t index;
 };
 
-/* A read of the entries from the index `first` on, and its result. */
+/* A read of the entries from the index `first` on, and its result. The read sets `entries`, and
+ * sets before_term to the term of the entry at first - 1. */
 struct zn_wal_entries {
     uint64_t first, before_term;
     uint64_t bytes_max; /* the read ends with the record that reaches this size; 0: no limit */

@@ -43,7 +43,9 @@ struct zn_inspected_entry {
 };
 
 struct zn_inspected_log {
-    bool names_log; /* false for a lone segment, which stores no names */
+    /* Whether `name` is known. It is false if a single segment is inspected, because a segment
+     * stores no names of logs. */
+    bool names_log;
     char name[ZN_NAME_MAX + 1];
     struct zn_metadata metadata; /* all zero if the log has no metadata */
     uint64_t storage_id;         /* the id in the log's records; 0: not known */

@@ -18,7 +18,7 @@ static inline uint64_t zn_whole_blocks(uint64_t bytes)
     return (bytes + ZN_BLOCK_BYTES - 1) / ZN_BLOCK_BYTES * ZN_BLOCK_BYTES;
 }
 
-/* ---- writing: these return -1 with errno ---- */
+/* ---- writing: on failure, these functions return -1 and set errno ---- */
 
 /* Opens a file with O_DIRECT, or without that flag if the file system refuses it. */
 int zn_io_open_direct(int dir, const char *name, int flags, bool *is_direct);

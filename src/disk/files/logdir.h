@@ -19,7 +19,7 @@
 #include "disk/files/metadata.h"
 
 struct zn_logdir {
-    /* Any thread may access the next five fields. */
+    /* Any thread may access `parent`, `file`, `fd`, `was_removed` and `used_bytes`. */
     struct zn_datadir *parent;
     struct zn_datafile file; /* the subdirectory */
     int fd;                  /* -1: the subdirectory is missing, or the log is suspended */
@@ -27,8 +27,8 @@ struct zn_logdir {
     atomic_bool was_removed;
     atomic_ullong used_bytes; /* the size of our files, as of zn_logdir_measure() */
 
-    /* Identify the directory that `fd` referred to when the log was suspended. The inode is 0 if
-     * there was no directory. */
+    /* The device and inode of the directory that `fd` referred to when zn_logdir_suspend() closed
+     * it. The inode is 0 if there was no directory. */
     uint64_t device, inode;
     int resume_error; /* the errno with which zn_logdir_resume() failed, or 0 */
 
@@ -36,7 +36,8 @@ struct zn_logdir {
     /* The metadata as of the last successful update. All zero if there is no metadata. */
     struct zn_metadata metadata;
     int incoming_error; /* the errno of a failed write to the incoming snapshot, or 0 */
-    /* The last checksum of a snapshot that this process wrote or validated; for scrubbing. */
+    /* Identifies, by the checksum of its last block, the snapshot that this process has last
+     * written or validated. The scrubber does not validate the contents of that snapshot again. */
     uint64_t trusted_snapshot;
 };
 

@@ -34,9 +34,12 @@ struct zn_metadata {
     /* Identifies the last time that the log may have lost records, for zn_raft_data_lost(). It is 0
      * if that never happened. */
     uint64_t loss_epoch;
-    uint64_t wal_loss_epoch; /* the manifest's last epoch that `loss_epoch` covers */
+    /* The last loss_epoch of the log's manifest entry that `loss_epoch` already accounts for.
+     * Another nonzero epoch in that entry means that the WAL has lost records since. */
+    uint64_t wal_loss_epoch;
     struct zn_bootstrap_record bootstrap;
-    uint64_t shards_n; /* not 0: `bootstrap` is about a sharded log with this many shards */
+    /* The number of shards if `bootstrap` describes a sharded log, and otherwise 0. */
+    uint64_t shards_n;
     /* The highest known generation of each shard, as little-endian words; or NULL. */
     struct zn_blob *generations;
     struct zn_log_origin origin;
@@ -47,7 +50,8 @@ struct zn_metadata {
      * segment `wal_first` on. */
     uint64_t moved_first, moved_end;
     uint64_t wal_first;
-    /* All segments before this number contained records when the metadata was last updated. */
+    /* All segments before this number contained records when the metadata was last updated. If the
+     * WAL ends earlier, it is older than the metadata, and records were lost. */
     uint64_t wal_end;
     struct zn_alarm alarm;
 };

@@ -48,8 +48,8 @@ int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mir
  * fields or the new ones. */
 int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                     const struct zn_bytes *fields, struct zn_fault *fault);
-/* Makes the next startup sync the directory, unless an update completes first. This needs no sync,
- * because whatever survives a power loss is durable. */
+/* Erases the file's completion mark, so that the next startup syncs the directory, unless an update
+ * completes first. Erasing needs no sync, because whatever survives a power loss is durable. */
 int zn_mirror_erase_mark(int dir, const struct zn_mirror_format *format, struct zn_fault *fault);
 /* Verifies that both copies are valid and match the last update. The scrubber calls this. */
 int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,

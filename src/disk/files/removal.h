@@ -26,7 +26,9 @@ struct zn_log_removal {
     bool was_found;    /* the directory had the log, or some of its shards */
     uint32_t shards_n; /* how many shards have been removed */
     uint64_t aside_id; /* the ID in the subdirectories' new names; 0: none was renamed */
-    char others[ZN_NAME_LIST_MAX + 1]; /* the named logs that remain, without their shards */
+    /* For messages: the names of the logs that remain in the directory. Shards are not listed
+     * separately. */
+    char others[ZN_NAME_LIST_MAX + 1];
 };
 
 /* Removes the log. Refuses a path that is not a data directory, and a directory that another

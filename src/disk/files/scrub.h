@@ -35,8 +35,8 @@ struct zn_scrub {
 
 /* Advances to a file that still exists. Returns false if the WAL is done, and the logs are next. */
 bool zn_scrub_plan_wal(struct zn_scrub *scrub, const struct zn_wal *wal);
-/* Both functions verify the next bytes of the current file. After an error, the position is
- * unchanged. */
+/* These functions run one step of a scrub pass, over the WAL or over one log. A step verifies the
+ * next bytes of the current file. After an error, the position in `scrub` is unchanged. */
 int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault);
 int zn_scrub_log_step(struct zn_scrub *scrub, struct zn_logdir *log, struct zn_fault *fault);
 /* Skips the rest of the current file. */
@@ -50,7 +50,7 @@ struct zn_scrub_schedule {
     uint64_t begun_us;     /* when the latest pass started */
 };
 
-/* Whether the caller has to take the next step now. */
+/* Whether the next step of a scrub pass is due, in which case the caller must run it now. */
 bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scrub *scrub,
                         uint64_t now_us);
 /* Asks for a whole pass, after the one that may be under way. */
@@ -64,7 +64,8 @@ static inline void zn_scrub_request(struct zn_scrub_schedule *schedule)
 /* The state of the WAL's quick check. All zero before the first check. */
 struct zn_quick_check {
     uint64_t closed_first, closed_end; /* the range of numbers of the closed segments */
-    struct zn_open_segment open[2]; /* Newest first. The event loop still owns the descriptors. */
+    /* The WAL's open segments, newest first. The event loop still owns their descriptors. */
+    struct zn_open_segment open[2];
     size_t open_n;
     struct timespec lock_mtime;
     /* The lock file was touched since the last check, which is how an operator requests a pass. */
@@ -77,7 +78,8 @@ void zn_quick_check_plan(struct zn_quick_check *check, const struct zn_wal *wal)
  * code that reads and writes the files. */
 int zn_quick_check_wal(struct zn_quick_check *check, const struct zn_datadir *dir,
                        struct zn_fault *fault);
-/* damaged_moved: the files of moved records up to this number are known to be damaged. */
+/* The quick check of one log, with the same results as zn_quick_check_wal(). The files of moved
+ * records up to the number `damaged_moved` are already known to be damaged. */
 int zn_quick_check_log(const struct zn_logdir *log, uint64_t damaged_moved, struct zn_fault *fault);
 
 #endif

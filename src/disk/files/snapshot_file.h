@@ -59,8 +59,9 @@ struct zn_snapshot_label {
     struct zn_identity identity; /* may be all zero, if 0.4.0 restored an older backup */
 };
 
-/* The checksums with which the replica that took a snapshot applied the last entries
- * (log/protocols/chain.h). */
+/* The checksums that the replica that took a snapshot computed when it applied the last entries.
+ * They serve to detect divergence (log/protocols/chain.h). Other versions of the program may have
+ * applied the entries up to version_index. */
 struct zn_snapshot_results {
     /* Identifies the replica that took the snapshot. The checksums are valid only for that replica.
      * 0 means that there are no checksums. */

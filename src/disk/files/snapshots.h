@@ -61,8 +61,8 @@ struct zn_restorer {
     const struct zn_program *program;
 };
 
-/* Makes the backup the snapshot of a subdirectory that belongs to no log yet. Does nothing if the
- * log has begun with this backup. */
+/* Restores the backup at `path`: copies it into a subdirectory that belongs to no log yet, where it
+ * becomes the snapshot. Does nothing if the log has already started from this backup. */
 int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn_restorer *restorer,
                         struct zn_fault *fault);
 /* Removes the restored backup, if any, from a subdirectory that belongs to no log yet. */

@@ -32,7 +32,8 @@ struct zn_open_segment {
 
 struct zn_closed_segment {
     struct zn_segment segment;
-    /* The following fields are as of the last tally (zn_wal_begin_tally()). */
+    /* The following fields are computed by a tally, which is a pass over all logs that determines
+     * which segments they still need (zn_wal_begin_tally()). */
     uint64_t needed_bytes; /* the size of the records that are in some log's history */
     /* The part of needed_bytes that belongs to running logs, which may still take a snapshot. */
     uint64_t running_bytes;
@@ -45,18 +46,22 @@ struct zn_wal {
     struct zn_closed_segment *closed; /* every closed segment contains records */
     size_t closed_n, closed_max;
     size_t recyclable_n, covered_n;
-    /* If the capacity is 0, the WAL is empty, and its first segment will follow this segment's
-     * number. */
+    /* The segment that receives new records. If its capacity is 0, the WAL is empty, and the first
+     * segment will get the number after current.segment.number. */
     struct zn_open_segment current;
     struct zn_open_segment next; /* the preallocated segment; fd -1: there is none */
     uint64_t first_new;          /* the number of the first segment of this process */
-    uint64_t zeroed_bytes;       /* how much of the future `next` has been filled with zeros */
-    uint64_t retired;            /* segments up to this number were retired by zn_wal_retire() */
-    uint64_t free_bytes;         /* the free space of the disk when it was last measured */
-    bool is_full;                /* the last preallocation found no room */
-    size_t logs_n;               /* the number of logs in the last tally */
-    uint64_t torn;               /* the segment whose torn batch recovery has dropped, or 0 */
-    uint64_t last_offset;        /* the offset of the last batch that recovery has read */
+    /* How much of the segment that is being preallocated has been filled with zeros. */
+    uint64_t zeroed_bytes;
+    uint64_t retired;    /* segments up to this number were retired by zn_wal_retire() */
+    uint64_t free_bytes; /* the free space of the disk when it was last measured */
+    /* The last attempt to preallocate a segment found no room for it. */
+    bool is_full;
+    /* The number of logs that share the WAL, as counted by zn_wal_tally_history(). With more than
+     * one log, disk space is reserved for moving records out of the WAL. */
+    size_t logs_n;
+    uint64_t torn;        /* the segment whose torn batch recovery has dropped, or 0 */
+    uint64_t last_offset; /* the offset of the last batch that recovery has read */
 
     /* The owner of the WAL sets the next two fields, to keep disk space free for snapshots. */
     uint64_t used_bytes_max;          /* limits the segments that are not recyclable; 0: no limit */
@@ -146,13 +151,14 @@ void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan
 /* ---- the space that the WAL takes ---- */
 
 struct zn_wal_usage {
-    uint64_t used_bytes;         /* the closed segments that are needed, and the current one */
-    uint64_t closed_bytes;       /* the closed segments that are needed */
-    uint64_t recyclable_bytes;   /* the closed segments that are not needed */
-    uint64_t next_bytes;         /* the next segment, as far as it is preallocated */
-    uint64_t segment_bytes;      /* the length of a full-grown segment on this disk */
-    uint64_t move_reserve_bytes; /* what moving records out of the WAL needs */
-    bool is_full;                /* as in struct zn_wal */
+    uint64_t used_bytes;       /* the closed segments that are needed, and the current one */
+    uint64_t closed_bytes;     /* the closed segments that are needed */
+    uint64_t recyclable_bytes; /* the closed segments that are not needed */
+    uint64_t next_bytes;       /* the next segment, as far as it is preallocated */
+    uint64_t segment_bytes;    /* the length of a full-grown segment on this disk */
+    /* The disk space that is reserved for moving records out of the WAL (move.h). */
+    uint64_t move_reserve_bytes;
+    bool is_full; /* as in struct zn_wal */
 };
 
 struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal);
@@ -177,15 +183,16 @@ struct zn_wal_saving {
 struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
                                    uint64_t latest_index, uint64_t index);
 
-/* A tally determines which segments are still needed. Call zn_wal_begin_tally(), and then the other
- * two functions for each history and each reader. */
+/* A tally determines which segments are still needed. zn_wal_begin_tally() marks all closed
+ * segments as unneeded. Then call zn_wal_tally_history() for each log, where `runs` says whether
+ * the log is running, and zn_wal_tally_reader() for each segment that a job is reading. */
 void zn_wal_begin_tally(struct zn_wal *wal);
 void zn_wal_tally_history(struct zn_wal *wal, const struct zn_history *history, bool runs);
 void zn_wal_tally_reader(struct zn_wal *wal, uint64_t segment);
 
-/* Drops the segments that the last tally found unneeded. Keeps as many for recycling as the WAL
- * will fill before the next snapshots, whose total size is `snapshots_bytes`. Returns the number of
- * the oldest segment that is kept. */
+/* Drops the segments that no log needs, according to the last tally (zn_wal_begin_tally()). Keeps
+ * as many of them for recycling as the WAL will fill before the next snapshots, whose total size is
+ * `snapshots_bytes`. Returns the number of the oldest segment that is kept. */
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes);
 /* Returns how many recyclable segments another zn_wal_compact() would drop, because the disk now
  * has less room. */
