@@ -50,18 +50,20 @@ struct zn_actor {
     /* The fields of schedule.h. */
     struct zn_runtime *runtime; /* NULL until the actor is added to the schedule */
     uint64_t now_us;            /* the time of the current turn */
-    struct zn_timer timer;      /* for the next turn; its tag is the slot in the schedule */
+    /* Expires when the actor's next turn is due. Its tag is the actor's slot in the schedule. */
+    struct zn_timer timer;
     /* The actor keeps its slot, but the loop no longer uses the actor. */
     bool is_detached;
 
     /* The fields of replicas.h. */
     struct zn_actor_peer {
-        bool has_new_connection; /* since the last tick */
-        uint64_t remind_us;      /* when to remind the peer that it is removed; 0: never */
-    } peers[ZN_REPLICAS_MAX];    /* by slot */
-    uint64_t next_malformed_us;  /* when another malformed message may be reported */
+        /* The peer has connected since the last tick. */
+        bool has_new_connection;
+        uint64_t remind_us;     /* when to remind the peer that it is removed; 0: never */
+    } peers[ZN_REPLICAS_MAX];   /* by slot */
+    uint64_t next_malformed_us; /* when another malformed message may be reported */
 
-    /* The field of events.h. */
+    /* This field belongs to events.h. */
     bool was_disk_full; /* the disk has been full at some time since the actor was opened */
 };
 

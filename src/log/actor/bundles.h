@@ -19,8 +19,9 @@ struct zn_bundles {
     struct zn_set waiting;
     struct zn_bundle {
         uint64_t connection; /* the messages are lost if this connection to the peer has closed */
-        struct zn_bytes
-            parts;         /* as in a Bundle (log/protocols/message.h), but of any total length */
+        /* The waiting messages, encoded as the body of a Bundle (log/protocols/message.h), but of
+         * any total length. */
+        struct zn_bytes parts;
     } to[ZN_REPLICAS_MAX]; /* by the index of the peer in the node */
 };
 

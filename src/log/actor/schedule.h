@@ -22,7 +22,8 @@
 enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_FORK, ZN_GATE_LOAD, ZN_GATES };
 
 struct zn_schedule {
-    struct zn_actor *at[ZN_GROUPS_MAX]; /* by slot; a detached one gets no turn */
+    /* The actors, by slot. A detached actor gets no turn. */
+    struct zn_actor *at[ZN_GROUPS_MAX];
     struct zn_bitmap all;
     struct zn_index by_name;
     struct zn_heap timers;
@@ -35,7 +36,8 @@ struct zn_schedule {
         uint32_t inside_max;
     } gates[ZN_GATES];
 
-    /* Any thread may use these two fields. */
+    /* The slots of the actors that zn_schedule_signal() has made due, and whether there are any.
+     * Any thread may use these two fields. */
     atomic_bool has_signals;
     atomic_ullong signalled[ZN_BITMAP_WORDS];
 };

@@ -44,7 +44,8 @@ struct zn_backup_series {
     uint64_t opened_us;
     struct zn_set unprepared; /* the replicas that have failed to answer zn_backup_prepare() */
     bool has_waited;
-    struct zn_set waited_with; /* the replicas that were reachable after that wait */
+    /* The replicas that were reachable when a backup last waited for a leader without success. */
+    struct zn_set waited_with;
 };
 
 void zn_backup_series_close(struct zn_backup_series *series);

@@ -56,15 +56,18 @@
 
 struct zn_committed_entry {
     uint64_t term;
-    struct zn_raft_command *command; /* a reference; NULL: a no-op */
+    struct zn_raft_command *command; /* a reference, or NULL if the entry is a no-op */
     uint64_t time_us;
     /* The append that waits for the entry at this replica; or NULL. The thread that swaps the
      * pointer out completes it. */
     _Atomic(struct zn_proposal *) proposal;
-    uint64_t deadline_us; /* the proposal's, if its completion is direct; else UINT64_MAX */
-    bool needs_serving;   /* copied from a direct proposal */
-    bool is_answered;     /* the run has given the caller a definite outcome */
-    uint64_t checksum;    /* of the entry's result */
+    /* The deadline of `proposal` if its kind is ZN_COMPLETION_DIRECT, and otherwise UINT64_MAX. */
+    uint64_t deadline_us;
+    /* `proposal` has the kind ZN_COMPLETION_DIRECT, and needs a serving replica. The loop then
+     * fails it early if a callback is stuck. */
+    bool needs_serving;
+    bool is_answered;  /* the run has given the caller a definite outcome */
+    uint64_t checksum; /* the checksum of the entry's result */
 };
 
 enum zn_run_kind {
@@ -81,16 +84,20 @@ struct zn_run_plan {
     bool is_state_whole; /* no snapshot is partly loaded, so callbacks may read the state */
 
     /* For ZN_RUN_CALLBACKS. */
-    bool may_apply;         /* the run may apply the queued entries, and run the watches */
-    bool may_answer;        /* the run may answer the appends that wait for those entries */
-    bool is_quick;          /* recent entries were applied fast enough for a batch */
-    bool is_forced;         /* the run is due even if it has nothing to do */
-    struct zn_round *round; /* to execute in place of entries and watches; or NULL */
+    bool may_apply;  /* the run may apply the queued entries, and run the watches */
+    bool may_answer; /* the run may answer the appends that wait for those entries */
+    bool is_quick;   /* recent entries were applied fast enough for a batch */
+    bool is_forced;  /* the run is due even if it has nothing to do */
+    /* A round of transactions that the run executes instead of applying entries and running
+     * watches, or NULL. */
+    struct zn_round *round;
 
     /* For ZN_RUN_LOAD_SNAPSHOT, which follows zn_state_machine_read_snapshot(). */
     struct zn_raft_snapshot snapshot;
     bool must_replace; /* load even if the state on disk is up to date */
-    int open_rc;       /* if opening the snapshot has failed, the run only reports this */
+    /* 0, or the error from opening the snapshot. After an error, the run loads nothing and only
+     * reports the error. */
+    int open_rc;
 };
 
 struct zn_applier_run {
@@ -111,7 +118,7 @@ struct zn_applier_run {
 
     /* The outcome. */
     uint32_t applied_n;    /* fewer than entries_n if rc is not 0, or time is up */
-    uint32_t executed_n;   /* requests of the round */
+    uint32_t executed_n;   /* the number of the round's requests that were executed */
     uint64_t apply_us;     /* how long the entries, or the requests, took */
     int rc;                /* the result of the state machine's function, or of `sync` */
     struct zn_fault fault; /* why loading has failed */
@@ -160,7 +167,9 @@ struct zn_applier {
     uint64_t first_index;
     uint32_t queued_n, queued_max;
 
-    atomic_ullong leader_term; /* set by the owner; 0: this replica does not lead, or should not */
+    /* The term in which this replica leads, as set by the owner. It is 0 if this replica does not
+     * lead, or should not. */
+    atomic_ullong leader_term;
     /* The term that was last passed to on_leadership(). This field belongs to the run. */
     uint64_t told_term;
 };

@@ -46,9 +46,10 @@ struct zn_capture {
     uint32_t task;          /* the number of this capture's task in `child` */
     /* The state is held for the writing thread, by `save_begin`, by `sync` or in `records`. */
     bool is_held;
-    struct zn_records_image records; /* of a transactional log; the thread frees it */
-    uint64_t time_us;                /* the time of the log */
-    char *sessions;                  /* a copy of the client sessions, for the writing thread */
+    /* A clone of a transactional log's record store. The writing thread frees it. */
+    struct zn_records_image records;
+    uint64_t time_us; /* the time of the log */
+    char *sessions;   /* a copy of the client sessions, for the writing thread */
     size_t sessions_bytes;
 
     /* The outcome. */

@@ -29,16 +29,19 @@ struct zn_forker {
     struct zn_job job;
 
     enum { ZN_FORKER_CLOSED, ZN_FORKER_OPEN, ZN_FORKER_FORKING } state;
-    struct zn_bitmap due; /* by the actors' slots; without those that have joined */
+    /* The slots of the actors that wait for a fork() (step 1), and have not joined yet. */
+    struct zn_bitmap due;
     struct zn_bitmap blocked;
     uint64_t wait_end_us; /* when the wait of step 2 or 4 ends; UINT64_MAX if nobody waits */
 
     /* In ZN_FORKER_FORKING, the next three fields belong to the job. */
     struct zn_capture *joined[ZN_FORK_SHARDS_MAX];
     uint32_t joined_n;
-    struct zn_forked *new_child; /* allocated before the forker opens */
+    /* The record for the next child process. It is allocated before the forker opens. */
+    struct zn_forked *new_child;
 
     struct zn_forked *children; /* a list of the children that have not exited */
+    /* Until this time a clean stop is waiting for snapshots, so a child counts as stuck sooner. */
     uint64_t hurry_end_us;
 };
 
@@ -52,8 +55,9 @@ void zn_forker_set_blocked(struct zn_forker *forker, const struct zn_actor *acto
 /* Tells the forker that a clean stop needs its snapshots by `until_us`, so that the forker abandons
  * stuck children sooner. */
 void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us);
-/* Step 3. A due actor gets a turn when the forker opens. After it has joined, it gets another turn
- * with capture->has_forked set. */
+/* These implement step 3: while zn_forker_is_open() returns true, a due actor calls
+ * zn_forker_join() to have its state captured by the next fork(). A due actor gets a turn when the
+ * forker opens. After it has joined, it gets another turn with capture->has_forked set. */
 bool zn_forker_is_open(const struct zn_forker *forker);
 void zn_forker_join(struct zn_forker *forker, struct zn_capture *capture);
 

@@ -31,7 +31,9 @@ struct zn_round {
     struct zn_round_request *requests;
     uint32_t requests_n, requests_max;
 
-    atomic_uint next_request; /* the run takes requests from here */
+    /* The position in `requests` of the next request to execute. zn_round_cut() moves it past the
+     * end. */
+    atomic_uint next_request;
 
     /* These belong to the run. */
     struct zmqnet_txn txn;

@@ -32,7 +32,7 @@ struct zn_log_tail {
 
 struct zn_state_machine {
     const struct zn_actor *actor;
-    const struct zmqnet_raft_options *options; /* the actor's */
+    const struct zmqnet_raft_options *options; /* the same as actor->options */
     struct zn_program program;                 /* the program that this replica runs; constant */
     /* The owner sets these before anything is applied or loaded. */
     uint64_t storage_id;
@@ -54,14 +54,16 @@ struct zn_state_machine {
     uint64_t checksum;
     /* The last entry that a state on disk contained when it was opened or loaded. */
     uint64_t on_disk_index;
-    struct zn_version_at saved; /* from the label of the last snapshot that was opened */
+    /* The program version of the saved state, from the label of the last snapshot that was
+     * opened. */
+    struct zn_version_at saved;
     /* The state on disk belongs to another log. This stays set until the state is replaced. */
     bool is_foreign;
     uint32_t version;              /* the program version in effect at the last applied entry */
     atomic_uint published_version; /* a copy of `version` that any thread may read */
     char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
-    /* The last snapshot was passed to `load`. That is skipped if the state on disk is up to
-     * date. */
+    /* The program's `load` was called for the last snapshot. `load` is skipped if the state on disk
+     * is already up to date. */
     bool was_replaced;
     struct zn_program other_program; /* the log's program, if it is not ours; else all zero */
     bool has_open_snapshot;

@@ -63,25 +63,31 @@ enum zn_completion_kind {
  * connections. */
 struct zn_forwarder {
     struct zn_fair_queue calls; /* all forwarded calls that have not ended */
-    uint32_t waiting_n;         /* the calls that rule 3 of forward.h holds back */
-    struct zn_quotas held;      /* bytes of clients' calls, limited as at a member */
+    /* The number of calls that wait here because too many requests are in flight (rule 3 of
+     * forward.h). */
+    uint32_t waiting_n;
+    /* The bytes of clients' calls that the forwarder holds, by owner. The limit is the same as at a
+     * member. */
+    struct zn_quotas held;
     struct zn_quotas under_way, queries_under_way;
-    uint32_t query_tries_n; /* tries of queries that await their receipt */
-    uint64_t next_us;       /* when the calls must next be checked */
+    /* The number of forwarded query requests that have no receipt yet. It limits hedging (rule 4 of
+     * forward.h). */
+    uint32_t query_tries_n;
+    uint64_t next_us; /* when the calls must next be checked */
 };
 
 /* An index of the watchers (watches.h) of all actors. It is shared because a cancellation does not
  * name a log. */
 struct zn_pollers {
     struct zn_index index;
-    struct watcher **at; /* without gaps */
+    struct watcher **at; /* the `n` watchers, in an array without gaps */
     uint32_t n;
 };
 
 struct zn_shared_calls {
     struct zn_forwarder forwarder;
     struct zn_pollers pollers;
-    atomic_ullong call_bytes;       /* the bodies of appends in flight */
+    atomic_ullong call_bytes;       /* the total size of the bodies of appends in flight */
     struct zn_quotas client_quotas; /* bytes of appends and queries in flight, by owner */
     struct zn_quotas held_quotas;   /* bytes of blocking queries, by owner */
     struct zn_quotas backup_quotas; /* chunks of backups that are being read, by owner */
@@ -96,13 +102,16 @@ void zn_shared_calls_close(struct zn_shared_calls *shared);
 
 /* The replica's condition. The parent updates these fields whenever they may have changed. */
 struct zn_calls_view {
-    bool is_stopped;   /* set by zn_calls_stop() */
-    bool keeps_state;  /* if not, calls are forwarded to a member */
+    bool is_stopped; /* set by zn_calls_stop() */
+    /* This replica keeps a copy of the state. If it does not, calls are forwarded to a member. */
+    bool keeps_state;
     bool is_replaying; /* no proposal is sent until the results of a replay are checked */
     /* The reason why the state cannot serve callers: ZMQNET_EDIVERGED, ZMQNET_EAPPLY,
      * ZMQNET_ECONFLICT or ZMQNET_ECLOSED. It is 0 if the state can serve them. */
     int state_error;
-    uint64_t committed_index; /* for the `since` of a command; never 0 */
+    /* An index that is known to be committed, which new commands use as their `since`. It is never
+     * 0. */
+    uint64_t committed_index;
 };
 
 enum zn_propose_outcome {
@@ -154,20 +163,24 @@ struct zn_proposals {
     struct zn_proposal *ended; /* a list: no longer pending, and waiting for the applier */
     /* The origin, which is constant, and the last sequence number of this replica's command ids. */
     uint64_t origin, last_seq;
-    uint64_t next_us;                      /* when the next proposal must be resent, or times out */
-    struct zn_confirmations confirmations; /* the confirmed command ids of this replica */
+    uint64_t next_us; /* when the next proposal must be resent, or times out */
+    /* The ids of this replica's commands whose callers have an outcome, and which will therefore
+     * never be retried. */
+    struct zn_confirmations confirmations;
     bool was_serving;
-    bool was_replaying; /* no proposal is sent during a replay */
-    int leader;         /* the leader's slot, or ZN_NO_SLOT */
-    uint64_t term;      /* the term of `leader` */
+    /* The replica was replaying its WAL in the last turn. No proposal is sent during a replay. */
+    bool was_replaying;
+    int leader;    /* the leader's slot, or ZN_NO_SLOT */
+    uint64_t term; /* the term of `leader` */
     /* The connection to the leader has been re-established since all proposals were last sent. */
     bool has_reconnected;
     bool is_resend_due; /* all proposals must be resent once the link's backlog has drained */
     uint64_t resent_us; /* when all proposals were last sent */
+    /* Detects a period without progress, after which all proposals are resent. */
     struct zn_silence {
         uint64_t since_us; /* when a proposal was last applied, or all proposals were sent */
         uint64_t limit_us;
-        uint64_t last_index, applied_index; /* as of `looked_us` */
+        uint64_t last_index, applied_index; /* the log's indexes at the time `looked_us` */
         uint64_t looked_us;
     } silence;
 };
@@ -187,7 +200,7 @@ struct zn_calls {
     uint64_t client_bytes; /* this actor's part of shared->client_quotas */
 
     struct zn_proposals proposals;
-    struct zn_fair_queue reads; /* in the order in which they run */
+    struct zn_fair_queue reads; /* the open reads, in the order in which they run */
     struct zn_watches *watches; /* NULL until the first blocking query */
     /* Which member to ask next (forward.h, rule 2). Members are named by their slots. */
     struct zn_forward_routes {

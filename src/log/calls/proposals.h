@@ -20,7 +20,7 @@
 struct zn_proposal {
     struct zn_task task; /* must be the first member */
 
-    /* From the caller. */
+    /* The code that starts the proposal sets the fields from `calls` to `arg`. */
     struct zn_calls *calls;
     struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
     /* While the proposal is gathered in a batch, this holds its timeout. */
@@ -35,14 +35,18 @@ struct zn_proposal {
     bool is_borrowed; /* the caller owns the proposal's memory, and may free it in `done` */
     void *arg;
 
-    struct zn_tries tries; /* `was_full` is about the latest refusal */
-    uint32_t pause_us;     /* the back-off after the last refusal */
-    uint64_t resend_us;    /* when to resend; UINT64_MAX if no resend is scheduled */
+    /* Counts the tries that may have been applied. Here, `was_full` describes only the latest
+     * refusal. */
+    struct zn_tries tries;
+    uint32_t pause_us;  /* the back-off after the last refusal */
+    uint64_t resend_us; /* when to resend; UINT64_MAX if no resend is scheduled */
 
     /* For a proposal that has ended without an entry that is applied here. */
     struct zn_proposal *next; /* also links the proposals that are gathered in a batch */
     int status;
-    zmqnet_result *forwarded_result; /* overrides `status`; or NULL */
+    /* The result from the member to which the append was forwarded, or NULL. If set, it overrides
+     * `status`. */
+    zmqnet_result *forwarded_result;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */

@@ -16,7 +16,8 @@ struct zn_read;
  * charge. */
 int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge);
-/* The part of zn_calls_confirm_reads() that handles reads. */
+/* Gives `read_index` to each read that has none yet, and whose id is at most `read_id`.
+ * zn_calls_confirm_reads() calls it. */
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
 /* Returns the earliest deadline of a read that lies in the future, or UINT64_MAX. */
 uint64_t zn_reads_next_us(const struct zn_calls *calls);

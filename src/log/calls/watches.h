@@ -40,7 +40,8 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
                    const struct zn_log_request *request);
 /* Drops this watcher without an answer, if there is one. */
 void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from);
-/* The part of zn_calls_confirm_reads() that handles watchers. */
+/* Gives `read_index` to each watcher that has none yet, and whose ReadIndex id is at most
+ * `read_id`. zn_calls_confirm_reads() calls it. */
 void zn_watches_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
 /* Implements zmqnet_raft_answer(). Any thread may call it. */
 void zn_watches_answer(struct zn_calls *calls, uint64_t token, int code, const void *reply,

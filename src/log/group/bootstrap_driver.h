@@ -20,7 +20,9 @@ void zn_bootstrap_driver_begin_with(struct zn_group *group, const struct zn_grou
 /* Sends Discover to one replica. */
 void zn_bootstrap_driver_send(struct zn_group *group, int to);
 void zn_bootstrap_driver_tick(struct zn_group *group);
-/* These handle the completions ZN_LOGSTORE_BOOTSTRAP_SAVED and ZN_LOGSTORE_LOG_BEGUN. */
+/* These handle the end of a write. zn_bootstrap_driver_recorded() handles
+ * ZN_LOGSTORE_BOOTSTRAP_SAVED, for the bootstrap record. zn_bootstrap_driver_persisted() handles
+ * ZN_LOGSTORE_LOG_BEGUN, and starts Raft if the new log has been stored. */
 void zn_bootstrap_driver_recorded(struct zn_group *group,
                                   const struct zn_logstore_completion *saved);
 void zn_bootstrap_driver_persisted(struct zn_group *group,

@@ -18,8 +18,9 @@ void zn_divergence_driver_saved(struct zn_group *group, const struct zn_logstore
  * end of the alarm is durable. Returns the value that the message handler must return. */
 int zn_divergence_driver_accept(struct zn_group *group, uint64_t token, uint64_t first,
                                 uint64_t last);
-/* The leader calls this when a member needs a snapshot, but rule 6 of log/protocols/divergence.h
- * forbids sending one. It may transfer leadership. */
+/* The leader calls this when a member needs a snapshot, but the leader must not send its state
+ * because that state is in doubt (rule 6 of log/protocols/divergence.h). It may transfer
+ * leadership. */
 void zn_divergence_driver_withheld(struct zn_group *group, uint64_t member_id);
 
 #endif

@@ -84,8 +84,11 @@ struct zn_group_limits {
     uint32_t held_queries_max;
     struct zn_records_quota *records_quota; /* the record store's quota; groups may share it */
     /* For the next three fields, 0 selects the default of the module that uses the field. */
-    uint32_t checksums_kept;               /* log/protocols/chain.h */
-    uint32_t replay_entries, replay_bytes; /* as in struct zn_raft_limits */
+    /* How many recent entries' checksums are kept for comparisons (log/protocols/chain.h). */
+    uint32_t checksums_kept;
+    /* How many entries, and how many bytes of entries, a startup keeps in memory (struct
+     * zn_raft_limits). */
+    uint32_t replay_entries, replay_bytes;
     /* `shared_wal_bytes` is the WAL size that all groups of the node may reach together before
      * snapshots become due. `wal_share_bytes_min` is this group's minimum share of that size. */
     uint64_t shared_wal_bytes, wal_share_bytes_min;
@@ -97,8 +100,9 @@ struct zn_group_policy {
      * until the group is deleted, whatever the peers file says. All members may be replaced at
      * once, because the new members never bootstrap a log of their own. */
     bool is_placed;
-    /* The owner reports once what a thousand groups would otherwise each report: notices about the
-     * data directory, reminders to removed replicas, bootstrap progress, and routine log lines. */
+    /* The group leaves some reports to its owner, so that a thousand groups do not each make them:
+     * notices about the data directory, reminders to removed replicas, bootstrap progress, and
+     * routine log lines. */
     bool is_quiet;
     /* A restore replaces only this group, while the owner's other groups serve. So the restore
      * waits while a peer still has the old group, and the group reports the outcome itself. */
@@ -116,7 +120,7 @@ struct zn_heartbeats {
         /* `leading` covers the groups that this replica leads. `following` covers the groups in
          * which this replica follows the peer. */
         struct zn_cover {
-            struct zn_bitmap groups; /* by options.number */
+            struct zn_bitmap groups; /* the quiesced groups, by their options.number */
             uint64_t since_us;       /* when `groups` last became non-empty */
             uint64_t heard_us;
             uint64_t unix_us; /* the peer's wall clock at `heard_us`; 0: unknown */
@@ -134,10 +138,15 @@ struct zn_group_options {
     struct zn_group_limits limits;
     struct zn_group_policy policy;
 
-    /* Any of these may be NULL. */
-    struct zn_pool *callback_pool, *file_pool; /* if NULL, the group has its own threads */
-    struct zn_events *events;                  /* a queue that the group passes on to the program */
-    struct zn_board *timings;         /* gets the group's timings, instead of its own board */
+    /* Optional resources that the owner shares among its groups. Each pointer may be NULL. */
+
+    /* The threads for the program's callbacks and for file I/O. If a pool is NULL, the group has
+     * its own threads. */
+    struct zn_pool *callback_pool, *file_pool;
+    /* The queue of events that the group delivers to the program. */
+    struct zn_events *events;
+    /* If set, the group records its timings on this board instead of its own. */
+    struct zn_board *timings;
     struct zn_heartbeats *heartbeats; /* if NULL, the group never quiesces */
     uint32_t number;                  /* the group's number in `heartbeats` */
 };
@@ -174,7 +183,9 @@ void zn_group_finish_opening(struct zn_group *group);
 struct zn_group_origin {
     struct zn_identity identity;
     uint64_t group_id, member_id;
-    struct zn_raft_command *first_configuration; /* a reference; NULL: the group joins the others */
+    /* A reference to the group's initial Raft configuration, or NULL if this replica joins a group
+     * that already exists. */
+    struct zn_raft_command *first_configuration;
 };
 
 /* Creates a new group instead of opening one from the disk. The group's first turns create its
@@ -213,8 +224,8 @@ void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *ev
 /* Returns 0, or ZMQNET_ECONFIG if the group cannot follow this peers file. */
 int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
                         struct zmqnet_diag *diag);
-/* Call when the node has a new peers file. If `is_new_file` is false, only the replicas' indexes in
- * the node have changed. */
+/* Updates the group's roster after the node has loaded a new peers file. If `is_new_file` is false,
+ * the file is the same, and only the replicas' indexes in the node have changed. */
 void zn_group_file_changed(struct zn_group *group, bool is_new_file);
 /* Call after zn_group_file_changed(). Ends all work for callers whose key is revoked. */
 void zn_group_drop_revoked(struct zn_group *group);
@@ -241,11 +252,13 @@ enum zn_group_phase zn_group_phase_of(const struct zn_group *group);
 struct zn_group_summary {
     struct zn_raft_status raft; /* all zero without a Raft instance */
     int leader;                 /* the leader's slot in the group's roster, or ZN_NO_SLOT */
-    uint64_t group_id;          /* 0: it belongs to no log yet */
+    uint64_t group_id;          /* 0 until the group belongs to a log */
     bool is_joining_log;        /* the group's ids are being written to the disk */
-    bool has_yielded;           /* it neither serves nor votes (log/protocols/identity.h) */
-    bool is_closing;            /* since zn_group_close() */
-    bool is_ending;             /* since zn_group_close() or zn_group_delete() */
+    /* This copy of the log has given way to a newer copy, so it neither serves nor votes
+     * (log/protocols/identity.h). */
+    bool has_yielded;
+    bool is_closing; /* zn_group_close() has been called */
+    bool is_ending;  /* zn_group_close() or zn_group_delete() has been called */
 };
 
 struct zn_group_summary zn_group_summarize(const struct zn_group *group);
@@ -267,7 +280,8 @@ void zn_group_resume(struct zn_group *group);
 void zn_group_touch(struct zn_group *group);
 /* Implements zmqnet_raft_snapshot(). Any thread may call it. */
 void zn_group_request_snapshot(struct zn_group *group);
-/* Leadership transfer (Raft dissertation, 3.10). Returns whether it has begun. */
+/* Starts to transfer leadership to another member (Raft dissertation, 3.10). Returns whether a
+ * transfer has begun. */
 bool zn_group_transfer_leadership(struct zn_group *group);
 /* Accepts this unlisted replica, and no other, as the leader, until this replica is a member in a
  * committed configuration. */
@@ -282,7 +296,8 @@ int zn_group_serve_operator(struct zn_group *group, uint64_t token,
 /* Announces a clean stop. From now on, the group transfers leadership whenever it leads and another
  * member can take over. It still serves calls. */
 void zn_group_prepare_stop(struct zn_group *group);
-/* Begins a clean stop for the end of the node, unless it has begun. Returns whether it is done. */
+/* Begins a clean stop of the group because its node is stopping, unless one has already begun.
+ * Returns whether the clean stop is complete. */
 bool zn_group_stop_cleanly(struct zn_group *group);
 /* Begins a clean stop, after which the group goes on to ENDED. A group that is being deleted no
  * longer waits for a disk that fails. */

@@ -66,15 +66,20 @@
 
 struct zn_lifecycle {
     enum zn_group_phase phase;
-    bool is_busy;      /* the job of the current phase is running */
-    int rc;            /* the result of the last job */
-    uint64_t retry_us; /* when a failed job is retried; 0: none has started in this phase */
+    /* A background job, such as making the program's state, is running for the current phase. */
+    bool is_busy;
+    int rc; /* the result of the last phase's job */
+    /* When a failed job is retried. It is 0 until the first job of this phase starts. */
+    uint64_t retry_us;
 
-    /* What the owner has asked for. */
+    /* What the group's owner has requested. `neighbour` and `origin` are the arguments of
+     * zn_group_create(), and zn_group_let_run() sets `may_run`. */
     const struct zn_logstore *neighbour;
     struct zn_group_origin origin;
     bool may_run;
-    bool is_closing, is_deleting; /* the group ends before its node */
+    /* Set by zn_group_close() and zn_group_delete(), which end the group while its node keeps
+     * running. */
+    bool is_closing, is_deleting;
 
     bool are_calls_ended;
     bool has_deleted_files;
@@ -90,16 +95,24 @@ struct zn_lifecycle {
  * recovery. */
 struct zn_raft_loader {
     bool leases, aligns_heartbeats, has_state_on_disk;
-    uint32_t replay_entries, replay_bytes;  /* as in struct zn_raft_limits */
-    uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
-    struct zn_raft *raft;                   /* held here until zn_startup_start_raft() */
-    struct zn_recorded recorded;            /* the WAL's checksums; handed over with `raft` */
+    uint32_t replay_entries, replay_bytes; /* as in struct zn_raft_limits */
+    /* The WAL's checksums are ignored for entries that the snapshot covers (`snapshot_index`), and
+     * for entries that were excluded from comparisons when an alarm ended (`cleared_index`). */
+    uint64_t snapshot_index, cleared_index;
+    /* The new Raft instance, until zn_startup_start_raft() gives it to the group. */
+    struct zn_raft *raft;
+    /* The result checksums found in the WAL, against which the replay is checked. They are given to
+     * the group together with `raft`. */
+    struct zn_recorded recorded;
 };
 
 struct zn_startup {
     struct zn_raft_loader loader;
-    struct zn_log_origin origin; /* what the metadata contains, or is about to contain */
-    struct zn_recovered found;   /* what the last recovery found */
+    /* How the log began at this replica, as stored in the metadata file or about to be stored
+     * there. */
+    struct zn_log_origin origin;
+    /* What the log store found when it last recovered the group's files. */
+    struct zn_recovered found;
     uint64_t next_quarantine_us; /* when to check whether quarantined files can be deleted */
 };
 
@@ -109,7 +122,8 @@ enum zn_shutdown_phase {
     ZN_SHUTDOWN_COMMITTING,
     /* Applies committed entries, so that the next process need not replay them. */
     ZN_SHUTDOWN_CATCHING_UP,
-    ZN_SHUTDOWN_FREEZING, /* the applier ends its run */
+    /* Waits for the applier's current run to end. No further entry is applied. */
+    ZN_SHUTDOWN_FREEZING,
     ZN_SHUTDOWN_COMPARING,
     ZN_SHUTDOWN_RECORDING, /* writes the last checksums, and any alarm, to the disk */
     ZN_SHUTDOWN_SAVING,
@@ -119,16 +133,22 @@ enum zn_shutdown_phase {
 struct zn_shutdown {
     enum zn_shutdown_phase phase;
     uint64_t phase_end_us; /* when the current phase times out */
-    uint64_t limit_us;     /* when the time for a snapshot is up */
+    /* The deadline of the whole clean stop. If it passes, the group stops without a snapshot. */
+    uint64_t limit_us;
+    /* The clean stop waits, for a limited time, until the entries up to this index are committed
+     * and applied. */
     uint64_t catch_up_index;
-    bool is_announced; /* since zn_group_prepare_stop(), which may precede the first phase */
+    /* zn_group_prepare_stop() has been called. That may happen before the clean stop begins. */
+    bool is_announced;
     bool wants_snapshot;
     bool has_requested; /* the snapshot, or the final `sync`, has been requested */
 };
 
 struct zn_quiescence {
     bool is_quiesced;
-    bool is_offered; /* the leader has sent Quiesce since the last turn */
+    /* At a follower: a Quiesce message has arrived since the last turn, so the group quiesces at
+     * the end of this turn if it is idle. */
+    bool is_offered;
     uint64_t term, last_index;
     uint64_t next_try_us; /* when a leader next tries to quiesce */
 };
@@ -140,15 +160,23 @@ struct zn_bootstrap_driver {
     uint64_t next_check_us;   /* when the rules of identity.h are next checked */
     uint64_t next_write_us;   /* when a failed write of the bootstrap record is retried */
     uint64_t ask_programs_us; /* when the leader next asks the members to announce their programs */
-    bool has_failed;          /* a write has failed, which was reported */
-    bool has_heard_foreign;   /* a message of another log has come since the last Discover */
+    /* A write of the bootstrap data has failed. It keeps the retries from reporting the fault
+     * again. */
+    bool has_failed;
+    /* A message from another log of the same name has arrived since this replica last sent
+     * Discover. It makes the replica send Discover again, so that the two logs are compared. */
+    bool has_heard_foreign;
     /* This replica is in the initial configuration. Valid once the bootstrap is decided. */
     bool is_initial_member;
-    uint64_t member_id; /* this replica's id in the last turn, or 0 if it had none */
+    /* This replica's member id in the last turn, or 0 if it had none. It is kept to detect a new
+     * id, which must be announced. */
+    uint64_t member_id;
 };
 
 struct zn_membership_driver {
-    char absent[ZN_NAME_LIST_MAX + 1]; /* the last status points into these arrays */
+    /* The published status points to the strings and the member list in this struct, which are the
+     * storage for the status fields of the same names. */
+    char absent[ZN_NAME_LIST_MAX + 1];
     char unrelated[ZN_NAME_LIST_MAX + 1];
     char outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
@@ -160,32 +188,42 @@ struct zn_divergence_driver {
     bool is_unsaved;                   /* `divergence.saved` has yet to reach the disk */
     uint64_t alarm_index;              /* the entry that the alarm was about in the last turn */
     enum zn_divergence_state reported; /* the state that was last reported to the operator */
-    uint64_t report_us;                /* delays the report while a majority may end the alarm */
+    /* The alarm is not reported to the operator before this time, because a majority may still end
+     * it. */
+    uint64_t report_us;
     /* The token of a client that waits until its `zmqnet diff --accept` is durable, or 0. */
     uint64_t accept_token;
-    uint64_t next_transfer_us; /* see zn_divergence_driver_withheld() */
+    /* The earliest time at which zn_divergence_driver_withheld() may transfer leadership again. */
+    uint64_t next_transfer_us;
 };
 
 struct zn_admission_driver {
     struct zn_admission_queue queue;
     struct zn_throttle throttle;
     uint64_t scan_us; /* no queued command has a deadline before this time */
-    /* Since when acknowledged entries have been stored on this disk alone, or 0 if they are not. */
+    /* The time since which acknowledged entries have been stored only on this leader's disk, or 0
+     * if they are also stored elsewhere. */
     uint64_t one_disk_since_us;
 };
 
 struct zn_room {
-    uint64_t uncommitted_bytes; /* this group's part of the sum in struct zn_room_ledger */
-    bool is_waiting;            /* the last command of this turn was not admitted */
+    /* The size of the group's uncommitted entries while it leads, and otherwise 0. struct
+     * zn_room_ledger adds up this value for all groups on the disk. */
+    uint64_t uncommitted_bytes;
+    /* In this turn, a command had to wait for disk space. The group is then polled, because a
+     * commit in another group may make room for the command. */
+    bool is_waiting;
 };
 
 struct zn_round_driver {
     enum zn_round_state {
         ZN_ROUND_IDLE,
-        ZN_ROUND_EXECUTING, /* the applier has the round */
-        ZN_ROUND_APPENDING, /* some of its entries are not in the log yet */
+        ZN_ROUND_EXECUTING, /* the applier is executing the round's requests */
+        /* Some of the round's entries are not in the log yet. */
+        ZN_ROUND_APPENDING,
     } state;
-    bool is_cut; /* zn_round_cut() has been called */
+    /* zn_round_cut() has stopped further requests of this round from beginning. */
+    bool is_cut;
     uint32_t appended_n;
     uint64_t executed_us; /* when the last round was executed; 0 once its entries are applied */
     uint64_t commit_us;   /* the last measured time from executing a round to applying it */
@@ -196,7 +234,8 @@ struct zn_round_driver {
  * so that a replica whose disk fails can see that it is being left behind. */
 struct zn_progress_reports {
     uint64_t next_us; /* when the leader sends its next report */
-    int reporter;     /* the slot of the last report's sender; or ZN_NO_SLOT */
+    /* The roster slot of the leader that sent the last report, or ZN_NO_SLOT. */
+    int reporter;
     uint64_t match_index[ZN_REPLICAS_MAX];
 };
 
@@ -215,13 +254,17 @@ struct zn_outbox {
 /* ---- the disk ---- */
 
 struct zn_wal_writer {
-    bool has_checksums; /* a record with checksums is not durable yet */
-    /* When the unrecorded checksums get a WAL record of their own, or 0 if there are none. */
+    /* A WAL record that carries result checksums is not durable yet. */
+    bool has_checksums;
+    /* Result checksums normally go into the next WAL record with entries. If none is written by
+     * this time, they get a record of their own. It is 0 if no checksums are waiting. */
     uint64_t checksums_due_us;
 };
 
 struct zn_catchup {
-    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL if nothing is cached */
+    /* The entries read from the WAL for each lagging follower, by roster slot. An element is NULL
+     * if nothing is cached for that follower. */
+    struct zn_catchup_read *reads[ZN_REPLICAS_MAX];
 };
 
 struct zn_replayer {
@@ -230,19 +273,22 @@ struct zn_replayer {
 };
 
 struct zn_snapshots {
-    struct zn_raft_snapshot full; /* the latest full snapshot */
-    /* When `full` was made. It is kept for a while, so that its requester can read it. */
+    /* The latest snapshot that contains the program's state as well as the client sessions. */
+    struct zn_raft_snapshot full;
+    /* When the snapshot `full` was made. Its file is kept for a while after that, so that the
+     * follower or backup that requested it can read it. */
     uint64_t full_us;
     /* Identifies the leaderless backup by the log's last index and the current term at the time
      * when the backup was taken. The index is 0 if there is no such backup. */
     struct zn_raft_snapshot leaderless_backup;
-    /* Until then the leaderless backup counts as current, even if the log has grown, so that the
-     * client that has asked for it can begin to read it. */
+    /* Until this time, the leaderless backup counts as current even if the log has grown, so that
+     * the client that requested the backup can begin to read it. */
     uint64_t leaderless_awaited_us;
     struct zn_pins pins;
     /* At the last compaction, the number of pins on snapshots older than the latest one. */
     size_t old_pins_n;
     uint64_t kept_bytes; /* how much of the WAL the last compaction was told to keep */
+    /* The snapshot `to_load` is waiting to be loaded into the state machine. */
     bool is_load_due;
     struct zn_raft_snapshot to_load;
     uint64_t loading_index; /* the index of the snapshot that is being loaded, or 0 */
@@ -264,13 +310,19 @@ struct zn_snapshot_take {
     uint64_t index;      /* the snapshot must cover this entry */
     uint64_t started_us; /* when the snapshot was requested; later, when the state was captured */
     uint64_t next_check_us, next_announcement_us;
-    enum zn_snapshot_cause cause; /* NONE: not requested by the policy */
-    uint64_t copied_index;        /* the last entry copied to the backup's tail, while COPYING */
-    uint64_t copied_term;         /* the term of the log's last entry when COPYING began */
-    bool is_tail_stale;           /* a new leader may have overwritten the copied entries */
-    bool was_too_slow;            /* a slow `save` has been reported */
+    /* Why the snapshot policy requested this snapshot, or ZN_SNAPSHOT_CAUSE_NONE if the request
+     * came from elsewhere. */
+    enum zn_snapshot_cause cause;
+    /* In ZN_TAKE_COPYING: the last unapplied entry that has been copied into the leaderless
+     * backup. */
+    uint64_t copied_index;
+    uint64_t copied_term; /* the term of the log's last entry when COPYING began */
+    /* A new leader may have overwritten the entries that were copied into the leaderless backup. */
+    bool is_tail_stale;
+    bool was_too_slow; /* a slow `save` has been reported */
 
-    /* Describes the last attempt that has ended. All zero if that attempt succeeded. */
+    /* How the last finished attempt to take a snapshot failed. All zero if that attempt
+     * succeeded. */
     struct zn_snapshot_failure {
         bool is_reported;
         int error, signal;
@@ -295,7 +347,8 @@ static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *
 /* A follower's state while it receives a snapshot from the leader. */
 struct zn_snapshot_transfer {
     struct zn_raft_snapshot snapshot; /* the snapshot that is being installed */
-    /* The installation has failed. Raft is told after the log store's back-off. */
+    /* Installing the snapshot has failed. Raft is told only when the log store's back-off has
+     * ended, which delays the next attempt. */
     bool has_failed;
     uint64_t unwritten_bytes; /* the size of the chunks that are not written yet */
     uint32_t unwritten_n;     /* the number of chunks that are not written yet */
@@ -310,48 +363,56 @@ struct zn_apply_driver {
     enum zn_load_state {
         ZN_LOAD_IDLE,
         ZN_LOAD_OPENING, /* the log store opens `snapshot`, and owns the state machine meanwhile */
-        ZN_LOAD_OPENED,  /* opening has succeeded or failed; ZN_RUN_LOAD_SNAPSHOT is due */
+        /* The attempt to open the snapshot has ended, with or without success. The applier's next
+         * run is ZN_RUN_LOAD_SNAPSHOT. */
+        ZN_LOAD_OPENED,
     } load_state;
     struct zn_raft_snapshot snapshot; /* the snapshot that is being loaded, or was loaded last */
-    int open_rc;                      /* in ZN_LOAD_OPENED: the result of opening */
+    /* In ZN_LOAD_OPENED: 0, or the error from opening the snapshot file. */
+    int open_rc;
     struct zn_fault open_fault;
     /* The final `sync` of a state on disk, at a clean stop. A failure resets it to NONE. */
     enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
 };
 
-/* A copy of the first divergent entry, which a busy log would evict within seconds. Like the client
- * sessions, it belongs to the applier's run. */
+/* A copy of the first divergent entry, for `zmqnet diff`, because a busy log would evict that entry
+ * within seconds. Like the client sessions, the copy belongs to the applier's run. */
 struct zn_diff {
-    uint64_t kept_index;  /* 0: there is none */
-    struct zn_bytes kept; /* an encoded response */
+    uint64_t kept_index;  /* the index of the copied entry, or 0 if there is no copy */
+    struct zn_bytes kept; /* the entry, encoded as the response to `zmqnet diff` */
 };
 
 /* Measures the commit latency. The leader times only one entry at a time, which needs no extra
  * reading of the clock. */
 struct zn_commit_probe {
-    uint64_t term, index; /* index 0: there is none */
+    uint64_t term, index; /* the entry being timed; `index` is 0 if there is none */
     uint64_t start_us;
 };
 
 /* What was last logged, for comparison with the current turn. */
 struct zn_logging {
-    uint64_t leader_term; /* 0: there was no leader yet */
+    uint64_t leader_term; /* the term of the last logged leader, or 0 if there was none */
     char leader[ZN_NAME_MAX + 1];
-    uint64_t member_id; /* 0: there was no Raft instance yet */
+    /* This replica's last logged member id, or 0 if the group has had no Raft instance yet. */
+    uint64_t member_id;
     enum zmqnet_role role;
-    struct zn_raft_command *configuration; /* a reference */
+    struct zn_raft_command *configuration; /* a reference to the last logged configuration */
 };
 
 struct zn_housekeeping {
-    uint64_t next_us; /* 0: the next turn does the housekeeping */
-    /* The values that the last housekeeping saw. */
+    /* When the housekeeping is next due. 0 means in the next turn. */
+    uint64_t next_us;
+    /* Raft's state at the last housekeeping. A change in any of these values makes the housekeeping
+     * due. */
     uint64_t member_id, term, leader_id, configuration_index, snapshot_index;
 };
 
 /* ---- the group ---- */
 
 struct zn_group_memory {
-    uint64_t entry_bytes, waiting_bytes; /* this group's parts of the sums in struct zn_runtime */
+    /* The size of this group's entries in memory, and of its commands that wait for admission.
+     * struct zn_runtime adds up both values for all groups. */
+    uint64_t entry_bytes, waiting_bytes;
     bool are_sessions_limited;
 };
 
@@ -362,7 +423,8 @@ struct zn_group {
     struct zn_group_memory memory;
     atomic_bool wants_snapshot; /* the program has asked for a snapshot */
 
-    /* Constant, except that options.arg is set when the state is made. */
+    /* The group's settings. They are constant, except that options.arg is set when the program's
+     * state is made. */
     struct zmqnet_raft_options options;
     struct zn_group_owner owner;
     struct zn_group_limits limits;
@@ -394,14 +456,14 @@ struct zn_group {
     struct zn_applier applier;
     struct zn_board board;
 
-    /* These are large, and most turns read only a small piece of each. */
+    /* The following parts are large, and most turns read only a small piece of each. */
     struct zn_divergence divergence;
     struct zn_health health;
     struct zn_admission_driver admission_driver;
     struct zn_outbox outbox;
     struct zn_membership membership;
 
-    /* Few turns use these. */
+    /* The remaining parts are used in few turns. */
     struct zn_membership_driver membership_driver;
     struct zn_divergence_driver divergence_driver;
     struct zn_progress_reports reports;
@@ -519,8 +581,9 @@ static inline bool zn_group_is_diverged(const struct zn_group *group)
            saved->replay.member_id != 0;
 }
 
-/* Returns whether the replay is unchecked, or has contradicted the recorded results. A rollback to
- * the earlier program would need the WAL, so the snapshot policy is suspended. */
+/* Returns whether the replay of the WAL after startup has not been checked yet, or has contradicted
+ * the results recorded in the WAL. A rollback to the earlier program would need the WAL, so the
+ * snapshot policy is suspended meanwhile. */
 static inline bool zn_group_has_unproven_replay(const struct zn_group *group)
 {
     return zn_divergence_is_replaying(&group->divergence) ||
@@ -533,7 +596,8 @@ static inline bool zn_group_is_frozen(const struct zn_group *group)
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
-/* Returns the value for `state_error` in struct zn_calls_view. */
+/* Returns the error that explains why the state cannot serve callers, or 0 if it can. This is the
+ * value of `state_error` in struct zn_calls_view. */
 static inline int zn_group_state_error(const struct zn_group *group)
 {
     if (zn_group_is_diverged(group))

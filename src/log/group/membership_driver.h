@@ -14,7 +14,8 @@ struct zn_group;
 
 void zn_membership_driver_close(struct zn_group *group);
 
-/* Call when the node has a new peers file, or new indexes for the replicas. */
+/* Updates the roster from the node's peers file. Call it when the node has a new peers file, or new
+ * indexes for the replicas. */
 void zn_membership_driver_file_changed(struct zn_group *group);
 /* Updates the roster if Raft has a new configuration, or a new id for this replica. */
 void zn_membership_driver_follow_raft(struct zn_group *group);

@@ -26,8 +26,8 @@
 
 struct zn_group;
 
-/* These implement rule 1. A follower calls the first function before each AppendEntries response.
- * The second function handles a report that arrives. */
+/* These exchange a follower's free disk space (rule 1). A follower calls zn_room_report_if_due()
+ * before each AppendEntries response. zn_room_receive() handles a report that arrives. */
 void zn_room_report_if_due(struct zn_group *group, int leader);
 void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report);
 
@@ -40,7 +40,8 @@ bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes);
 /* Releases the disk's reserve if the group cannot continue without this disk. Every replica calls
  * it in each tick. */
 void zn_room_tick(struct zn_group *group);
-/* At the end of each turn: updates the group's part of the uncommitted entries. */
+/* At the end of each turn: records the size of the group's uncommitted entries in the ledger that
+ * the groups of the disk share (rule 3). */
 void zn_room_end_turn(struct zn_group *group);
 
 #endif

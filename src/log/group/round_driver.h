@@ -35,7 +35,8 @@ struct zn_group;
 /* Fills the next round and returns it, if a round is due. Otherwise returns NULL. The state must be
  * fully loaded, and able to apply entries and to answer callers. */
 struct zn_round *zn_round_driver_begin(struct zn_group *group);
-/* Call when the applier has executed the round. */
+/* Moves the round from EXECUTING to APPENDING. Call it when the applier has executed the round.
+ * Stops the group if the run has run out of memory. */
 void zn_round_driver_executed(struct zn_group *group, const struct zn_applier_run *run);
 /* In each turn: appends as many entries of the round as the log has room for. */
 void zn_round_driver_append(struct zn_group *group);

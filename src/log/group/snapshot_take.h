@@ -24,8 +24,9 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index);
 bool zn_snapshot_take_is_due(const struct zn_group *group);
 /* At the end of a full turn: tells the forker whether the group waits for a shared fork(). */
 void zn_snapshot_take_tell_forker(struct zn_group *group);
-/* Call the first function before, and the second after, the applier's run that captures the
- * state. */
+/* These surround the applier's run that captures the state. Before the run,
+ * zn_snapshot_take_prepare() determines the program version of the saved state. After the run,
+ * zn_snapshot_take_captured() starts writing the file. */
 void zn_snapshot_take_prepare(struct zn_group *group);
 void zn_snapshot_take_captured(struct zn_group *group);
 
@@ -34,13 +35,16 @@ void zn_snapshot_take_created(struct zn_group *group, const struct zn_logstore_c
 void zn_snapshot_take_published(struct zn_group *group,
                                 const struct zn_logstore_completion *published);
 
-/* In each turn: continues COPYING, and publishes the snapshot once it is written. */
+/* In each turn: copies more entries into a leaderless backup that is being taken, and publishes a
+ * snapshot once its file is written. */
 void zn_snapshot_take_poll(struct zn_group *group);
 /* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zn_group *group);
 /* Returns whether a snapshot is wanted, or is being taken, loaded or kept for a backup. */
 bool zn_snapshot_take_has_work(const struct zn_group *group);
-/* Call after zn_applier_join(), and before zn_logstore_drain(). */
+/* Ends a snapshot that is in progress when the group closes. It waits for the writing thread and
+ * starts to publish a finished file, or closes a file whose state was never captured. Call it after
+ * zn_applier_join(), and before zn_logstore_drain(). */
 void zn_snapshot_take_close(struct zn_group *group);
 
 /* Returns whether the last attempt to take a snapshot has failed, and it is too early to retry. */

@@ -55,13 +55,15 @@ void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots);
 
 /* A chunk that is read for a follower, or for a backup. */
 struct zn_snapshot_chunk {
-    struct zn_chunk_read read; /* first: for zn_logstore_read_chunk() */
+    /* The request for zn_logstore_read_chunk(). It must be the first member. */
+    struct zn_chunk_read read;
     /* Called when the read has ended. `fault` is NULL if the read succeeded. */
     void (*done)(struct zn_group *group, struct zn_snapshot_chunk *chunk,
                  const struct zn_fault *fault);
 };
 
-/* Handles the log store's completion ZN_LOGSTORE_CHUNK_READ. */
+/* Handles the log store's completion ZN_LOGSTORE_CHUNK_READ by calling the chunk's `done`
+ * callback. */
 void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_logstore_completion *read);
 
 #endif

@@ -29,12 +29,14 @@ void zn_startup_create(struct zn_group *group, const struct zn_logstore *neighbo
                        uint64_t storage_id);
 /* Warns that options.restore has no effect. */
 void zn_startup_report_leftover_restore(struct zn_group *group);
-/* Call after zn_logstore_drain(). */
+/* Frees the Raft instance and the initial configuration that the startup may still hold. Call it
+ * after zn_logstore_drain(). */
 void zn_startup_close(struct zn_group *group);
 
 /* A recovery has succeeded: gives its Raft instance to the group. */
 void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *found);
-/* Handles the log store's completion ZN_LOGSTORE_RECOVERED. */
+/* Handles ZN_LOGSTORE_RECOVERED, which ends a recovery of the group's files while the loop runs.
+ * Starts Raft if the recovery has succeeded, and otherwise stops the group. */
 void zn_startup_resume(struct zn_group *group, const struct zn_logstore_completion *recovered);
 
 /* Asks the leader whether the log can continue without this replica's files. */

@@ -10,9 +10,10 @@ struct zn_group;
 
 /* Asks the log store to call zn_group_gather_record() when it gathers its next batch. */
 void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine);
-/* Tells Raft that the record is durable. */
+/* Tells Raft that a WAL record, which the log store has appended, is durable. */
 void zn_wal_writer_appended(struct zn_group *group, const struct zn_appended *appended);
-/* Returns whether checksums wait for the next record. */
+/* Returns whether the result checksums of some applied entries are waiting to be written with the
+ * next WAL record. */
 bool zn_wal_writer_has_unrecorded(const struct zn_group *group);
 
 #endif

@@ -69,25 +69,32 @@ struct zn_log {
     char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
 
     bool is_closing;  /* the program has closed the log while the loop runs */
-    bool is_released; /* its threads are joined, and its files are closed */
-    /* The owners of this memory: the program's handle, and the node. */
+    bool is_released; /* the log's threads are joined, and its files are closed */
+    /* The reference count of this struct. The program's handle and the node each hold one
+     * reference. */
     atomic_int owners_n;
     pthread_mutex_t release_lock; /* either owner may release the log */
 
     uint32_t groups_n;       /* constant: 1, or the number of shards */
     struct zn_bitmap hosted; /* the groups that this replica has */
-    zmqnet_raft *groups[];   /* by number; a plain log's only element points to `handle` */
+    /* The handles of the groups, by shard number. A plain log's only element points to `handle`. */
+    zmqnet_raft *groups[];
 };
 
 /* ---- shards ---- */
 
 struct zn_shard {
     struct zmqnet_raft handle; /* must be the first member */
+    /* The description of the shard that the program's `create_shard` and `drop_shard` receive. */
     struct zmqnet_shard shown;
     char name[ZN_NAME_MAX + 1];
-    bool had_data;         /* at startup it had data, or showed signs of lost data */
-    bool restores;         /* it was opened with a backup, or to restart empty */
-    bool restarts_empty;   /* as zn_metadata_restarts_empty() said when it was opened */
+    /* At startup, the shard's directory contained data, or showed signs of lost data. */
+    bool had_data;
+    /* The shard was opened to be restored from a backup, or to restart empty. */
+    bool restores;
+    /* When the shard was opened, its metadata said that the operator wants it to restart without
+     * data (--restart-empty). */
+    bool restarts_empty;
     enum zmqnet_role role; /* this replica's role, as of the last turn */
     /* The last value of `time_ahead_s` in the shard's status, and when that value last changed. */
     uint32_t time_ahead_s;
@@ -99,13 +106,15 @@ struct zn_shard_sets {
 };
 
 struct zn_shard_map {
+    /* The shards that this replica stores, leads, and so on (enum zn_shard_set). */
     struct zn_shard_sets own;
     /* The shards whose calls this replica serves itself, although it is not ready in them. */
     struct zn_bitmap behind;
     struct zn_bitmap notable; /* the shards whose status has a fault or a warning (summary.h) */
-    bool has_changed;         /* `own` has changed since the last report */
+    /* `own` has changed since this replica last sent a ShardReport. */
+    bool has_changed;
 
-    /* By the slots of the log's roster. */
+    /* What each peer has reported about its shards, indexed by the slots of the log's roster. */
     struct zn_shard_view {
         struct zn_shard_sets sets;
         /* The shards that any peers file has placed at the peer since this replica started. Until
@@ -119,7 +128,8 @@ struct zn_shard_map {
         bool is_current;      /* the peer is up, and its last report is recent */
     } peers[ZN_REPLICAS_MAX];
 
-    /* As of zn_shard_map_sum_up(). */
+    /* zn_shard_map_sum_up() computes the next five fields. */
+
     /* The union of the sets of this replica and of the current peers. */
     struct zn_shard_sets all;
     /* The shards in which no replica of the peers file is a confirmed voter. */
@@ -131,7 +141,9 @@ struct zn_shard_map {
     /* Until this time, a starting replica does not conclude that a shard works at no member. */
     uint64_t grace_end_us;
 
-    /* The last status points into these. */
+    /* The storage for the strings of the last status. `lists` contains the numbers of the
+     * leaderless, degraded and impaired shards. `without_room` and `unrelated` contain names of
+     * replicas. `letters` shows the state of each shard as one letter. */
     char lists[3][ZN_NAME_LIST_MAX + 1];
     char without_room[ZN_NAME_LIST_MAX + 1];
     char unrelated[ZN_NAME_LIST_MAX + 1];
@@ -139,7 +151,7 @@ struct zn_shard_map {
 };
 
 struct zn_log_summary {
-    /* The last status points into these. */
+    /* The storage for the name lists and the member list that the last status points to. */
     char absent[ZN_NAME_LIST_MAX + 1], outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
 
@@ -154,21 +166,24 @@ struct zn_log_bootstrap {
     struct zn_bootstrap_peer peers[ZN_REPLICAS_MAX];
     /* The bootstrap attempt for which all shards without data have been prepared, or 0. */
     uint64_t prepared_attempt;
-    bool may_run;      /* the log id is durable, and this copy is not held back */
-    bool restores_all; /* the option `restore` is a directory */
+    /* The shards may run, because the log id is durable and this copy of the log is not held
+     * back. */
+    bool may_run;
+    /* The option `restore` names a directory of backups, rather than the backup of one shard. */
+    bool restores_all;
     uint64_t next_restore_check_us;
 };
 
 struct zn_generations {
     uint64_t highest[ZN_SHARDS_MAX]; /* for each shard, the highest generation that is known here */
     uint64_t hash;                   /* the hash of `highest` */
-    /* The hash of the table that was last given to the log store. */
+    /* The value of `hash` when `highest` was last given to the log store to be saved. */
     uint64_t saved_hash;
 };
 
 struct zn_moves {
     struct zn_bitmap placed; /* the shards that the peers file places here */
-    uint64_t placed_hash;    /* the hash of that file */
+    uint64_t placed_hash;    /* the hash of the peers file from which `placed` was computed */
     uint64_t next_removal_us;
     uint64_t copy_bytes[ZN_SHARDS_MAX]; /* the size of each shard, as last reported by a leader */
     /* Replicas that the file has dropped, and that may still hold shards. */
@@ -185,11 +200,13 @@ struct zn_moves {
 struct zn_shards {
     struct zn_actor actor; /* must be the first member */
     struct zn_log *log;
-    struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
+    struct zn_bitmap numbers;  /* the set of all shard numbers, 0..log->groups_n-1 */
     struct zn_roster roster;   /* all replicas, without roles */
     struct zn_logstore *store; /* locks the data directory, and stores the bootstrap record */
-    struct zn_calls calls;     /* for shards that this replica cannot serve */
-    struct zn_applier applier; /* only passes on the log's events */
+    /* The calls that are forwarded because this replica cannot serve their shard. */
+    struct zn_calls calls;
+    /* Delivers the log's events to the program. It applies no entries. */
+    struct zn_applier applier;
     struct zn_board board;
 
     struct zn_log_bootstrap bootstrap;
@@ -201,9 +218,11 @@ struct zn_shards {
 
     atomic_bool wants_snapshot; /* the program has asked for a snapshot of each shard */
     bool is_stopping;           /* the log is being closed, or its node is being stopped */
+    /* The hash of the last event with `is_about_log` that a shard has reported. The same event from
+     * other shards is dropped until `until_us`. */
     struct {
         uint64_t hash, until_us;
-    } repeated; /* the last event with `is_about_log` that a shard has passed on */
+    } repeated;
     uint64_t next_tick_us, next_report_us;
 };
 

@@ -31,12 +31,17 @@ struct zmqnet_raft {
     struct zn_calls *calls;
     struct zn_board *board;
 
-    /* The fields of waiters.h. */
-    struct zn_log_waiter *waiters; /* each on the stack of its thread */
-    bool is_over;                  /* the actor gets no more turns */
+    /* The remaining fields belong to waiters.h. */
+
+    /* The threads that wait for a leadership transfer or a close. Each element is on the stack of
+     * its thread. */
+    struct zn_log_waiter *waiters;
+    /* The actor gets no more turns, so a thread must not begin to wait for it. */
+    bool is_over;
 };
 
-/* The handlers of ZMQNET_CHANNEL_LOG. Their `arg` is for zn_route(). */
+/* The handlers for clients' requests on ZMQNET_CHANNEL_LOG. Their `arg` is the node's struct
+ * zn_logs, which they pass to zn_route(). */
 struct zn_log_server {
     zmqnet_handler on_request;
     zn_long_poll_handler *on_long_poll;

@@ -45,8 +45,9 @@ struct zn_admission_item {
     struct zn_fair_item in_queue;    /* must be first; `next` also links the free list */
     struct zn_raft_command *command; /* a reference */
     struct zn_caller caller;
-    uint32_t number;       /* this item's index in `items` */
-    uint64_t deadline_us;  /* the earliest deadline among its tries */
+    uint32_t number; /* this item's index in `items` */
+    /* The earliest deadline among all tries of this command. */
+    uint64_t deadline_us;
     uint64_t abandoned_us; /* by this time, the callers of all its tries have stopped waiting */
     struct zn_admission_proposer {
         int16_t slot;
@@ -67,24 +68,34 @@ struct zn_admission_queue {
     struct zn_fair_item *free;
     uint32_t fresh; /* the index of the first item that has never been used */
 
-    struct zn_admission_entry *entries; /* number i is at i % capacity */
-    uint64_t first, end;                /* the ring holds the numbers [first, end) */
+    /* The ring of commands that are in the log but not applied yet. They are numbered
+     * consecutively, and number i is at i % capacity. */
+    struct zn_admission_entry *entries;
+    uint64_t first, end; /* the ring holds the numbers [first, end) */
     uint64_t unapplied_bytes;
-    uint64_t waiting_bytes_max; /* the driver may change it at any time */
+    /* The limit on the total size of the queued commands. The driver may change it at any time. */
+    uint64_t waiting_bytes_max;
 
-    struct zn_index by_id; /* command id -> slot: even for items, odd for entries */
+    /* Finds a command by its id. An even value refers to an element of `items`, and an odd value to
+     * an element of `entries`. */
+    struct zn_index by_id;
 
     uint64_t term; /* the term in which this replica leads, or 0 if it does not lead */
-    /* The recent pace; 0: not known. */
+    /* The next fields measure the recent speed of the callbacks and of the disk. Each is 0 until it
+     * has been measured. */
     uint64_t apply_ns; /* time to apply one entry: a moving average */
     /* The moving average of the time to execute one command. It is 0 unless the log is
      * transactional. */
     uint64_t execute_ns;
-    uint64_t written_bytes, written_us; /* decaying sums over the writes of long WAL records */
+    /* The total size and duration of recent writes of long WAL records, which give the disk's
+     * speed. Both sums decay over time. */
+    uint64_t written_bytes, written_us;
     struct zn_admission_window {
         uint64_t entries_n;
         uint64_t needed_us; /* when the backlog last reached ZN_ADMISSION_WINDOW_MIN */
-        bool is_full;       /* only the window holds back the head of the queue */
+        /* The first queued command waits only because the log already has `entries_n` unapplied
+         * entries. The slow-start window grows only while this is set. */
+        bool is_full;
     } window;
 };
 
@@ -101,7 +112,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
                         uint64_t now_us);
 
 enum zn_admission_verdict {
-    ZN_ADMISSION_WAIT, /* also if the queue is empty */
+    ZN_ADMISSION_WAIT, /* the first command must wait, or the queue is empty */
     ZN_ADMISSION_APPEND,
     ZN_ADMISSION_REFUSE,
 };

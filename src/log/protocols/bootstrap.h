@@ -51,12 +51,16 @@ struct zn_bootstrap_options {
     enum zn_participants participants;
     uint64_t storage_id;
     struct zn_program program; /* the program that this replica announces */
-    bool only_joins;           /* the option `replace` */
-    bool restores;             /* the option `restore` */
+    /* The option `replace` is set: this replica may join a log, but never starts one. */
+    bool only_joins;
+    /* The option `restore` is set: the new log is to start from a backup. */
+    bool restores;
     uint64_t backup_id;        /* the id of the backup that this replica has, or 0 */
-    struct zn_identity source; /* the log from which that backup was taken */
-    bool restores_as_copy;     /* the new log gets no ancestors */
-    uint64_t seed;             /* the seed for attempt ids; must differ between restarts */
+    struct zn_identity source; /* the log from which this replica's backup was taken */
+    /* The restored log is an independent copy. It gets no ancestors, so it does not supersede the
+     * source. */
+    bool restores_as_copy;
+    uint64_t seed; /* the seed for attempt ids; must differ between restarts */
 };
 
 /* Why a replica can neither start a log nor join one, or why identity.h holds its copy back. */
@@ -72,7 +76,8 @@ enum zn_blocked_reason {
     ZN_BLOCKED_PEER_SILENT,
     ZN_BLOCKED_PEER_HAS_LOG,
     ZN_BLOCKED_PEER_OTHER_FILE,
-    ZN_BLOCKED_PEER_OTHER_BACKUP,    /* also if only one side has a backup */
+    /* The peer has a different backup, or only one of the two replicas has a backup. */
+    ZN_BLOCKED_PEER_OTHER_BACKUP,
     ZN_BLOCKED_PEER_OTHER_ANCESTORS, /* only one side restores as a copy */
     ZN_BLOCKED_PEER_OTHER_PROGRAM,
     ZN_BLOCKED_PEER_REFUSES,
@@ -87,7 +92,7 @@ struct zn_blocked {
 struct zn_yield {
     enum zn_yield_reason {
         ZN_YIELD_NONE,
-        ZN_YIELD_SUPERSEDED, /* rule 1 */
+        ZN_YIELD_SUPERSEDED, /* a log that was restored from this log exists (rule 1) */
         ZN_YIELD_GENERATION, /* a shard has a newer generation; the other fields are unused */
     } reason;
     int slot;        /* the slot of a peer that has the other log */
@@ -100,7 +105,8 @@ struct zn_bootstrap_peer {
     uint64_t reported_us;
     /* At the coordinator: the peer's storage id when the attempt started. */
     uint64_t asked_storage_id;
-    bool was_named_as_foreign; /* identity.h: the operator was told that it has another log */
+    /* The operator has been told that this peer has another log (identity.h). */
+    bool was_named_as_foreign;
 };
 
 struct zn_bootstrap {
@@ -109,18 +115,23 @@ struct zn_bootstrap {
     uint64_t peers_hash;             /* the hash of what the participants' files must agree on */
     struct zn_rand rand;
 
-    /* The rules change `wanted`, and the driver writes it to the disk. */
+    /* Three versions of the bootstrap record. The protocol changes `wanted`, the driver is writing
+     * `writing`, and `durable` is on the disk. */
     struct zn_bootstrap_record wanted, writing, durable;
     enum { ZN_RECORD_IDLE, ZN_RECORD_WRITING, ZN_RECORD_FAILED } write;
 
     bool is_coordinating; /* the attempt in wanted.vote is this replica's, and is undecided */
-    uint32_t version;     /* the program version for the initial configuration of that attempt */
+    /* While `is_coordinating` is set: the program version for the new log's initial
+     * configuration. */
+    uint32_t version;
 
     /* The driver sets these before it calls zn_bootstrap_step() or zn_bootstrap_receive(). */
-    bool is_vetoed;     /* do not coordinate an attempt now */
-    bool has_leftovers; /* what was prepared for an earlier attempt is not deleted yet */
+    /* The group's owner does not allow a restore yet, so this replica must not start an attempt. */
+    bool is_vetoed;
+    /* Shards that were prepared for an earlier attempt have not been deleted yet. */
+    bool has_leftovers;
 
-    /* identity.h maintains these. */
+    /* The functions of identity.h maintain the next five fields. */
     struct zn_standing standing;
     struct zn_yield yield;
     uint64_t leader_until_us; /* when standing.has_leader ends, unless a leader is seen again */
@@ -130,15 +141,17 @@ struct zn_bootstrap {
     /* When this replica began to ask its peers under the current peers file, or 0 before the first
      * step. */
     uint64_t asking_since_us;
-    uint64_t news_us;       /* when a report last contained anything new */
-    struct zn_blocked told; /* the last reason that the operator was given */
+    uint64_t news_us; /* when a report last contained anything new */
+    /* The reason for being blocked that was last reported to the operator. */
+    struct zn_blocked told;
 };
 
 /* Initializes the protocol. `bootstrap->peers` must already be set. */
 void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                        const struct zn_bootstrap_options *options,
                        const struct zn_bootstrap_record *durable);
-/* Call after each change of the peers file. */
+/* Handles a change of the peers file. If the change concerns a bootstrap that is still undecided,
+ * this replica aborts its attempt and waits for new reports from its peers. */
 void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
 
 /* Clears a slot that the roster has given to another replica. */
@@ -179,7 +192,7 @@ struct zn_bootstrap_report zn_bootstrap_report_for(const struct zn_bootstrap *bo
 /* Stores the report, and applies rules 3, 6 and 7. */
 void zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
                           const struct zn_bootstrap_report *report, uint64_t now_us);
-/* Applies rule 7 to evidence of a log that does not come from a report. */
+/* Records that a log exists (rule 7), when the evidence does not come from a peer's report. */
 void zn_bootstrap_note_log(struct zn_bootstrap *bootstrap);
 
 /* Returns the id of the log that the peer last reported. Returns 0 if the peer has no log, or if

@@ -11,7 +11,9 @@
  * begins. */
 struct zn_chain_comparison {
     bool has_offset;
-    bool codes_only;       /* true until zn_comparison_same_version_index() is reached */
+    /* Only result codes are compared, because different versions of the program may have applied
+     * the entries. It is cleared once zn_comparison_same_version_index() is reached. */
+    bool codes_only;
     uint64_t goal_index;   /* our last entry when the comparison began */
     uint64_t base_index;   /* the first index compared */
     uint64_t offset;       /* our sum minus the member's sum, at base_index */
@@ -20,9 +22,11 @@ struct zn_chain_comparison {
     uint64_t recent_drift; /* the change of the offset since the member's previous response */
     /* The first divergent entry lies in (last_equal, first_divergent]. */
     uint64_t last_equal;
-    uint64_t first_divergent;                     /* 0: there is none */
-    uint64_t last_equal_sum, first_divergent_sum; /* our sums, which the ring may drop */
-    uint64_t first_drift;                         /* the drift at first_divergent */
+    uint64_t first_divergent; /* 0 if no divergent entry has been found */
+    /* Our running sums at `last_equal` and `first_divergent`. They are copied because the chain may
+     * drop them. */
+    uint64_t last_equal_sum, first_divergent_sum;
+    uint64_t first_drift; /* the drift at first_divergent */
     uint64_t their_first_index;
 };
 

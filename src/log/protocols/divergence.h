@@ -80,11 +80,14 @@ struct zn_divergence_peer {
     struct zn_checksum_report checksum_report; /* from the peer's last response */
 
     bool is_request_due;
-    bool has_retried; /* the request for the offset was already repeated in this round */
+    /* The request that establishes the offset between the two chains has been repeated. It is
+     * repeated only once in each round of comparisons. */
+    bool has_retried;
     uint64_t request_index;
     bool is_response_due; /* a response is due once this replica has applied response_index */
     uint64_t response_index;
-    struct zn_mismatch question; /* from the peer's last request */
+    /* The mismatch for which the peer's last request asked for a checksum report (rule 3). */
+    struct zn_mismatch question;
 };
 
 /* Rule 8: the mismatches in the alarm at startup (`before`), and the checksums that this
@@ -94,7 +97,8 @@ struct zn_recheck {
     struct zn_mismatch before[ZN_RAFT_MEMBERS_MAX];
     uint64_t sums[ZN_RAFT_MEMBERS_MAX];
     uint64_t first_index, last_index; /* the range that spans all of `before` */
-    bool has_changed_code;            /* the replay changed a recorded code */
+    /* The replay gave some entry another result code than the WAL has recorded. */
+    bool has_changed_code;
     bool is_over;
 };
 
@@ -109,12 +113,16 @@ struct zn_divergence {
     /* Rule 7: entries that were committed before this process began, and of which it has no record.
      * The driver sets unproven.last. */
     struct zn_range unproven;
+    /* Our last applied entry when the current round of comparisons began. */
     uint64_t round_index;
     struct zn_mismatch question; /* the mismatch that this round asks about, or all zero */
     int question_slot;           /* the peer whose mismatch is asked about */
     uint64_t round_us, next_round_us;
-    uint64_t keep_index;              /* see zn_divergence_take_keep_index() */
-    struct zn_divergence_peer *peers; /* by slot; the driver's memory */
+    /* A divergent entry that must be kept for `zmqnet diff`, or 0. See
+     * zn_divergence_take_keep_index(). */
+    uint64_t keep_index;
+    /* The state of the comparison with each peer, by roster slot. The driver owns the memory. */
+    struct zn_divergence_peer *peers;
     int peers_n;
 };
 
@@ -130,11 +138,13 @@ void zn_divergence_close(struct zn_divergence *divergence);
 /* Clears a slot that the roster has given to another replica. */
 void zn_divergence_forget(struct zn_divergence *divergence, int slot);
 
-/* Call once the driver has set up the state machine and the chain. A state on disk may be ahead, up
- * to on_disk_index: those entries are not applied again. chain_id is random. */
+/* Starts the replay check and the comparisons with the peers. Call it once the driver has set up
+ * the state machine and the chain. A state on disk may already contain the entries up to
+ * `on_disk_index`, which are not applied again. `chain_id` must be random. */
 void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
                          uint64_t on_disk_index);
-/* Call when the next entry has been applied. `checksum` is 0 if the entry was not passed to the
+/* Adds the checksum of the entry that was just applied to the chain. During a replay, it also
+ * compares the checksum with the recorded one. `checksum` is 0 if the entry was not passed to the
  * program. */
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum);
 

@@ -40,15 +40,19 @@ enum zn_health_state {
 
 /* The pace of `apply` since it last had nothing to do. */
 struct zn_backlog {
-    uint64_t began_us;    /* 0: there is no backlog */
-    uint64_t since_us;    /* the start of a decaying window */
+    uint64_t began_us; /* when the backlog began, or 0 if there is no backlog */
+    /* The start of the period over which the pace is measured. It moves forward, so that old
+     * measurements lose weight. */
+    uint64_t since_us;
     uint64_t since_index; /* the applied index at since_us */
+    /* The estimated time to apply all committed entries that are not applied yet. */
     uint64_t estimate_us;
 };
 
 struct zn_health {
     enum zn_health_state state;
-    uint64_t round_index; /* the last entry of the round */
+    /* The entry that the replica must apply in the current round to count as caught up. */
+    uint64_t round_index;
     uint64_t round_started_us;
     uint64_t leader_seen_us;
     struct zn_backlog backlog;
@@ -63,7 +67,7 @@ struct zn_health {
 /* What the driver knows of this replica now. */
 struct zn_health_facts {
     uint64_t now_us;
-    enum zmqnet_role role; /* in the configuration */
+    enum zmqnet_role role; /* this replica's role in the Raft configuration */
     bool is_stopped;       /* the log has stopped, or is about to */
     bool is_stopping;      /* a clean stop is announced; the log may still serve */
     bool is_diverged;      /* the state contradicts a majority, or the replica's own record */

@@ -43,9 +43,13 @@
 
 struct zn_membership {
     uint64_t next_step_us;
-    uint64_t next_preference_us;                /* no transfer by rule 4 before that */
+    /* The earliest time at which leadership may be transferred to the preferred member (rule 4). */
+    uint64_t next_preference_us;
     uint64_t learner_since_us[ZN_REPLICAS_MAX]; /* when this leader added the learner, or 0 */
-    uint64_t dropped_leader_us;                 /* since when rule 7 applies; 0: it does not */
+    /* The time since which the leader has missed a peers file that drops it (rule 7), or 0 if that
+     * is not the case. */
+    uint64_t dropped_leader_us;
+    /* Until this time, Raft messages from the replica in each slot are ignored (rule 7). */
     uint64_t ignored_until_us[ZN_REPLICAS_MAX];
 };
 
@@ -57,7 +61,9 @@ struct zn_membership_facts {
     /* The entry that has to be committed before the configuration is final; 0: it is final
      * already. */
     uint64_t uncommitted_index;
-    bool may_need_rollback; /* a rollback may be needed (rule 6 of upgrade.h) */
+    /* The program may still have to be rolled back, so no higher version is proposed (rule 6 of
+     * upgrade.h). */
+    bool may_need_rollback;
     bool has_same_file[ZN_REPLICAS_MAX];
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
@@ -75,7 +81,8 @@ struct zn_membership_actions zn_membership_step(struct zn_membership *membership
                                                 const struct zn_membership_facts *facts);
 /* At the leader: returns whether there is nothing to do until a peer or a peers file changes. */
 bool zn_membership_is_at_rest(const struct zn_membership_facts *facts);
-/* There is a new peers file, which may prefer another leader. */
+/* Allows an immediate transfer to the preferred leader. Call it after a new peers file is loaded,
+ * because the file may prefer another leader. */
 void zn_membership_file_changed(struct zn_membership *membership);
 
 /* Returns whether rule 5 requires this replica to restart Raft. */

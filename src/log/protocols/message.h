@@ -63,9 +63,12 @@ struct zn_standing {
     bool has_leader;     /* the log has a leader, and is not stray */
     bool is_stray;       /* the log has a sole voter, but the peers file lists other voters */
     bool sees_unrelated; /* a peer reports an unrelated log to this replica */
-    bool sees_conflict;  /* such a report makes this replica refuse calls */
-    bool is_held;        /* the copy is held back */
-    bool is_removed;     /* the replica has no role, and knows that its removal is committed */
+    /* This replica refuses calls because a peer reports an unrelated log (rules 2 and 3 of
+     * identity.h). */
+    bool sees_conflict;
+    /* The copy does not campaign, and nobody may join it (rules 7 and 8 of identity.h). */
+    bool is_held;
+    bool is_removed; /* the replica has no role, and knows that its removal is committed */
 };
 
 /* The sender's whole state in the protocol of bootstrap.h. */
@@ -74,14 +77,17 @@ struct zn_bootstrap_report {
     /* The backup that the sender's log started from, or is to restore. */
     uint64_t backup_id;
     struct zn_prepare_vote vote; /* as stored on the sender's disk */
-    bool log_exists, has_run;    /* as in struct zn_bootstrap_record */
+    /* `log_exists`: the sender has evidence of a log, even if it does not know the log's id.
+     * `has_run`: every shard of the sender's sharded log has had a leader. Both are from struct
+     * zn_bootstrap_record. */
+    bool log_exists, has_run;
     struct zn_standing standing;
 
     uint64_t storage_id;
     uint64_t peers_hash;
     bool consents;         /* a log may be bootstrapped with the sender */
     bool is_rival;         /* the sender might bootstrap a log without the receiver */
-    bool restores_as_copy; /* as in struct zn_bootstrap_options */
+    bool restores_as_copy; /* the sender restores its backup as an independent copy */
 
     /* The coordinator asks the receiver to vote for `asked_attempt`, if the receiver's data
      * directory has `asked_storage_id`. The `asked_` fields are 0 if no vote is requested. */
@@ -107,7 +113,7 @@ enum zn_join {
 };
 
 struct zn_discover_response {
-    uint64_t asker_id;     /* the echoed member id */
+    uint64_t asker_id;     /* the member id from the Discover that is being answered */
     uint64_t backup_index; /* the last entry of the backup from which the group started; or 0 */
     enum zn_join join;
     struct zn_bootstrap_report report;
@@ -153,17 +159,21 @@ struct zn_progress {
 enum zn_replay_verdict {
     ZN_REPLAY_AGREES,
     ZN_REPLAY_CONTRADICTED,
-    ZN_REPLAY_CORRECTING, /* contradicted, but the recorded checksums were under an alarm */
+    /* The replay contradicts the recorded checksums, but an alarm had already put those checksums
+     * in doubt. */
+    ZN_REPLAY_CORRECTING,
 };
 
 /* Checksum (divergence.h): any replica with a state asks a full member for its running sum. */
 struct zn_checksum_sender {
     uint64_t chain_id;
     bool is_diverged;
-    uint32_t version;       /* the highest version that the sender's program supports */
-    uint64_t cleared_index; /* as in struct zn_alarm */
-    uint64_t version_index; /* as in struct zn_checksum_chain */
-    bool has_difference;    /* the sender knows of a difference, even one without an alarm yet */
+    uint32_t version; /* the highest version that the sender's program supports */
+    /* The sender excludes the entries up to this index from comparisons (struct zn_alarm). */
+    uint64_t cleared_index;
+    /* Other versions of the program may have applied the sender's entries up to this index. */
+    uint64_t version_index;
+    bool has_difference; /* the sender knows of a difference, even one without an alarm yet */
     enum zn_replay_verdict replay;
 };
 
@@ -191,11 +201,12 @@ struct zn_checksum_response {
 
 /* Quorum (redundancy.h): can the log do without the sender's files? Only a leader responds. */
 struct zn_quorum_request {
-    uint64_t sent_us; /* on the sender's clock */
+    uint64_t sent_us; /* when the request was sent, on the sender's clock */
 };
 
 struct zn_quorum_response {
-    uint64_t sent_us;  /* echoed */
+    /* Copied from the request, so that the asking replica can tell the age of the response. */
+    uint64_t sent_us;
     bool has_majority; /* the leader hears a majority that excludes the receiver */
     /* A majority of full members, without the receiver, stores every committed entry. */
     bool has_copies;
@@ -240,12 +251,15 @@ struct zn_shard_report {
     uint64_t shards_n;
     struct zn_bootstrap_report bootstrap;
     struct zn_bitmap sets[ZN_SHARD_SETS];
-    uint64_t generations_hash; /* log/host/shards/generations.h */
-    /* One word for each shard. It is empty if the receiver has reported the same hash. */
+    /* The hash of the sender's table of shard generations (log/host/shards/generations.h). */
+    uint64_t generations_hash;
+    /* The highest generation that the sender knows of each shard, as one word for each shard. It is
+     * empty if the receiver has reported the same `generations_hash`. */
     struct zn_reader generations;
     /* One word for each shard that the sender leads: the disk space that a copy needs. */
     struct zn_reader sizes;
-    /* The rest of the message: contacts (contact.h), each behind a word with its length. */
+    /* The replicas that the peers file has dropped, but that may still hold shards. Their contacts
+     * (contact.h) fill the rest of the message, and each follows a word with its length. */
     struct zn_reader unlisted;
 };
 

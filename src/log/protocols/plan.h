@@ -25,10 +25,11 @@
 struct zn_plan_replica {
     enum zmqnet_role role;   /* the role in the configuration; NONE if it is not in it */
     enum zmqnet_role wanted; /* the role in the peers file; NONE if the file does not list it */
-    bool is_up;              /* is connected, and counts if it votes */
-    bool is_caught_up;       /* a learner that may be promoted */
-    bool has_new_contact;    /* the file has another address or other keys for it */
-    bool has_new_id;         /* has lost data, and starts over as a learner */
+    /* The replica is connected, so it counts towards a majority if it votes. */
+    bool is_up;
+    bool is_caught_up;    /* a learner that may be promoted */
+    bool has_new_contact; /* the file has another address or other keys for it */
+    bool has_new_id;      /* the replica has lost data, and starts over as a learner */
 };
 
 struct zn_plan_step {

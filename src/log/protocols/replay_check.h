@@ -58,8 +58,9 @@ struct zn_replay_check {
     struct zn_chain_point end;   /* the last entry whose checksum is recorded */
 };
 
-/* Call once the chain is set up. Entries up to start_index are not checked: they are not applied
- * again, or their results were cleared. */
+/* Starts checking the replay against the recorded checksums. Call it once the chain is set up.
+ * Entries up to `start_index` are not checked, because they are not applied again, or their results
+ * were cleared. */
 void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_chain *chain,
                            uint64_t start_index);
 /* Adds the next entry, up to end.index, to the chain. Returns the mismatch with the recorded

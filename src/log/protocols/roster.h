@@ -48,33 +48,43 @@
 
 struct zn_replica {
     char name[ZN_NAME_MAX + 1];
-    int node_index;               /* for mesh/loop/module.h; -1: the node does not know it */
-    bool is_up;                   /* connected */
-    bool is_closing;              /* the replica is not up, but its logs still answer */
-    bool is_pinned;               /* a job refers to the slot, so it must not be reused */
-    bool is_accepted_leader;      /* may lead this shard, although nothing here lists it */
+    /* The replica's index in the node (mesh/loop/module.h), or -1 if the node does not know the
+     * replica. */
+    int node_index;
+    bool is_up;      /* connected */
+    bool is_closing; /* the replica is not up, but its logs still answer */
+    /* The slot must not be reused, because a read from the WAL, or the replica's shard reports,
+     * still refer to it. */
+    bool is_pinned;
+    /* The replica may lead this shard, although neither the peers file nor the configuration here
+     * lists it. */
+    bool is_accepted_leader;
     bool is_listed;               /* in the peers file */
     enum zmqnet_role wanted;      /* the role in the peers file; NONE if it is not listed */
     struct zn_raft_member member; /* from the configuration; id 0 if it is not a member */
     /* The member id that the replica uses, as announced by the replica or by the configuration. 0
      * if it is unknown. */
     uint64_t member_id;
-    uint64_t announced_us; /* when it first announced that id */
+    uint64_t announced_us; /* when the replica first announced `member_id` */
+    /* These identify the replica's current process and its previous process. Messages from the
+     * previous process are dropped. */
     uint64_t incarnation, former_incarnation;
     struct zn_program announced; /* the program announced on this connection (upgrade.h) */
 };
 
 struct zn_roster {
     int self, n;
-    struct zn_replica *replicas;           /* the driver's memory */
-    int slots_max;                         /* the capacity of `replicas`; <= ZN_REPLICAS_MAX */
-    zmqnet_peers *file;                    /* a reference */
-    struct zn_raft_command *configuration; /* a reference; NULL: unknown */
-    struct zn_program program;             /* the program that the configuration names */
+    struct zn_replica *replicas; /* indexed by slot; the driver owns the memory */
+    int slots_max;               /* the capacity of `replicas`; <= ZN_REPLICAS_MAX */
+    zmqnet_peers *file;          /* a reference to the peers file */
+    /* A reference to the Raft configuration, or NULL if it is not known. */
+    struct zn_raft_command *configuration;
+    struct zn_program program; /* the program that the configuration names */
     /* This sole member was renamed, and the configuration still has its old name. */
     bool has_former_name;
-    const char *log_name;         /* "": the log has no name */
-    bool may_replace_all_members; /* constant; as in zn_plan_next() */
+    const char *log_name; /* "": the log has no name */
+    /* A change of the peers file may replace all members (see zn_plan_next()). Constant. */
+    bool may_replace_all_members;
 };
 
 void zn_roster_close(struct zn_roster *roster);
@@ -125,7 +135,8 @@ void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_ne
 void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
                                  bool is_new[ZN_REPLICAS_MAX]);
 
-/* Call after the first zn_roster_set_file(). If the file lacks this replica, it gets a new slot. */
+/* Sets roster->self to the slot of this replica. Call it after the first zn_roster_set_file(). If
+ * the file lacks this replica, the replica gets a new slot. */
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
 
 /* Finds or allocates a slot for a replica that need not be in the file or the configuration.

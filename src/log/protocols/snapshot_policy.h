@@ -49,13 +49,14 @@ struct zn_snapshot_pause {
 
 /* The state of the policy. Initialize it to all zero. */
 struct zn_snapshot_policy {
-    uint64_t replay_us;             /* the time spent in `apply` since the latest snapshot */
-    uint64_t captured_us;           /* the part of replay_us that the snapshot under way covers */
-    uint64_t cost_us;               /* the duration of the last snapshot; 0 if not measured yet */
-    uint64_t wanted_index;          /* the program wants a snapshot that covers this index */
-    uint64_t peer_us;               /* when a peer last announced a snapshot; 0: never */
-    uint32_t failures_n;            /* the number of consecutive failures */
-    bool was_copy;                  /* the last failure was that of a copy (rule 6) */
+    uint64_t replay_us;    /* the time spent in `apply` since the latest snapshot */
+    uint64_t captured_us;  /* the part of replay_us that the snapshot under way covers */
+    uint64_t cost_us;      /* the duration of the last snapshot; 0 if not measured yet */
+    uint64_t wanted_index; /* the program wants a snapshot that covers this index */
+    uint64_t peer_us;      /* when a peer last announced a snapshot; 0: never */
+    uint32_t failures_n;   /* the number of consecutive failures */
+    /* The last snapshot that failed was a copy for a follower or a backup (rule 6). */
+    bool was_copy;
     struct zn_snapshot_pause pause; /* no snapshot is attempted during this pause */
     /* During this pause, a snapshot is attempted only on demand (rule 5). */
     struct zn_snapshot_pause retry_pause;
@@ -64,13 +65,15 @@ struct zn_snapshot_policy {
 struct zn_snapshot_facts {
     uint64_t now_us;
     uint64_t applied_index;
-    uint64_t snapshot_index;  /* the last entry of the latest snapshot */
-    uint64_t snapshot_bytes;  /* the expected size of the next snapshot */
-    uint64_t wal_bytes;       /* the WAL between snapshot_index and applied_index */
-    uint64_t wal_bytes_min;   /* replaces ZN_SNAPSHOT_WAL_BYTES, unless it is 0 */
-    uint64_t segments_n;      /* the segments that a snapshot would make obsolete */
-    bool is_short_of_room;    /* the disk needs a snapshot (rule 4) */
-    unsigned rank, members_n; /* rank < members_n */
+    uint64_t snapshot_index; /* the last entry of the latest snapshot */
+    uint64_t snapshot_bytes; /* the expected size of the next snapshot */
+    uint64_t wal_bytes;      /* the WAL between snapshot_index and applied_index */
+    uint64_t wal_bytes_min;  /* replaces ZN_SNAPSHOT_WAL_BYTES, unless it is 0 */
+    uint64_t segments_n;     /* the segments that a snapshot would make obsolete */
+    bool is_short_of_room;   /* the disk needs a snapshot (rule 4) */
+    /* This replica's position among the `members_n` members, from 0. It staggers the members'
+     * snapshots (rule 3). */
+    unsigned rank, members_n;
 };
 
 /* Returns why a snapshot is due, or ZN_SNAPSHOT_CAUSE_NONE. Call it only while no snapshot is in

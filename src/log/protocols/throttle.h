@@ -48,7 +48,7 @@ struct zn_throttle {
     unsigned misses_n;     /* consecutive samples in which throttling did not help */
 
     /* The last sample. */
-    uint64_t sampled_us; /* 0: there is none */
+    uint64_t sampled_us; /* when the last sample was taken, or 0 if there is none */
     uint64_t commit_index;
     struct zn_throttle_follower {
         uint64_t match_index;
@@ -67,7 +67,7 @@ struct zn_throttle_facts {
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
 
-/* Call when this replica is not the leader. */
+/* Ends any throttling, and forgets the last sample. Call it when this replica is not the leader. */
 void zn_throttle_reset(struct zn_throttle *throttle);
 bool zn_throttle_is_sample_due(const struct zn_throttle *throttle, uint64_t now_us);
 void zn_throttle_sample(struct zn_throttle *throttle, const struct zn_throttle_facts *facts);

@@ -19,13 +19,17 @@
 
 struct zn_shards;
 
-/* Call when the shards of the data directory are open. `backup_id` and `source` are as in struct
- * zn_bootstrap_options, and are zero unless the option `restore` has a backup of every shard. */
+/* Initializes the bootstrap protocol from the stored record, and lets the shards run if the log id
+ * is already durable. Call it when the shards of the data directory are open. `backup_id` and
+ * `source` are as in struct zn_bootstrap_options, and are zero unless the option `restore` has a
+ * backup of every shard. */
 void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
                            const struct zn_identity *source);
-/* Call in each turn. */
+/* Advances the bootstrap, compares this log's identity with the peers' logs, and writes the
+ * bootstrap record if that is due. Call it in each turn. */
 void zn_log_bootstrap_turn(struct zn_shards *shards);
-/* Call every ZN_RAFT_HEARTBEAT_US. */
+/* Reports a blocked bootstrap and the state of a restore, and records when every shard has had a
+ * leader. Call it every ZN_RAFT_HEARTBEAT_US. */
 void zn_log_bootstrap_tick(struct zn_shards *shards);
 /* Handles the bootstrap report of a replica that the peers file lists. */
 void zn_log_bootstrap_receive(struct zn_shards *shards, int from,

@@ -8,7 +8,8 @@
 
 struct zn_shards;
 
-/* Call every ZN_RAFT_HEARTBEAT_US. */
+/* Sends a Heartbeat to each follower of the quiesced shards that this replica leads, and resumes
+ * the shards whose peer has been silent for too long. Call it every ZN_RAFT_HEARTBEAT_US. */
 void zn_heartbeats_tick(struct zn_shards *shards);
 void zn_heartbeats_receive(struct zn_shards *shards, int from,
                            const struct zn_heartbeat *heartbeat);

@@ -30,7 +30,8 @@ int zn_shard_drop_leftover_state(struct zn_shards *shards, uint32_t number,
 
 /* Passes the generation of this copy of the shard to generations.h. */
 void zn_shard_share_generation(const struct zn_shard *shard);
-/* Call after each turn of the shard's group. Frees the shard if the group has ended. */
+/* Updates the shard map and the table of generations from the shard's group, or frees the shard if
+ * the group has ended. Call it after each turn of the group. */
 void zn_shard_follow_group(struct zn_shard *shard);
 /* Closes and frees the shard when the loop has ended, or has never run. Blocks. */
 void zn_shard_release(struct zn_shard *shard);
