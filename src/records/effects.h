@@ -55,7 +55,8 @@ bool zn_write_take(struct zn_reader *writes, struct zn_write *write);
 /* ---- entries ---- */
 
 struct zn_outcome {
-    /* The program's code; or ZMQNET_ENOSPACE or ZMQNET_EABORTED, which the reply explains. */
+    /* The code that the program's `execute` has returned. If the library has aborted the
+     * transaction, the code is ZMQNET_ENOSPACE or ZMQNET_EABORTED, and the reply explains why. */
     int32_t code;
     const void *reply;
     uint32_t reply_bytes;

@@ -19,12 +19,14 @@ struct zn_records_quota {
     atomic_ullong claimed_bytes; /* the sum of the claims of all record stores */
 };
 
-/* One record store's part of a quota. The store claims the larger of `bytes` and
- * `executed_bytes`. */
+/* One record store's part of a quota. The store's claim on the quota is the larger of `bytes` and
+ * `executed_bytes`, so that space is reserved for transactions that are not applied yet. */
 struct zn_quota_share {
     struct zn_records_quota *quota;
-    uint64_t n, bytes;       /* the count and size of the applied records */
-    uint64_t executed_bytes; /* the size after the last transaction that was executed here; or 0 */
+    uint64_t n, bytes; /* the count and size of the applied records */
+    /* The size that the records will have once the last transaction that this replica has executed
+     * is applied, or 0 if there is no such transaction. */
+    uint64_t executed_bytes;
 };
 
 void zn_quota_set_applied(struct zn_quota_share *share, uint64_t n, uint64_t bytes);

@@ -13,13 +13,15 @@
 
 #include "records/tree.h"
 
-/* A zeroed set is valid. It is not sealed, so it does not count as current. */
+/* A zeroed read set is valid and empty. zn_read_set_is_current() returns false for a set until
+ * zn_read_set_seal() has been called. */
 struct zn_read_set {
     struct zn_read_range *ranges;
     uint32_t n, max;
     bool is_incomplete; /* a range is missing, because memory was short */
     bool is_sealed;
-    struct zn_summary summary; /* the summary of the ranges when the set was sealed */
+    /* The count and the hash of the records in the ranges, as zn_read_set_seal() found them. */
+    struct zn_summary summary;
 };
 
 /* Forgets all ranges, and keeps the memory. */

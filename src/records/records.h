@@ -24,18 +24,23 @@
 
 #include "records/txn.h"
 
-/* What a snapshot contains. All zero is empty. */
+/* The part of a record store that a snapshot contains. A zeroed image is empty. */
 struct zn_records_image {
     struct zn_tree published;
-    struct zn_tree staged_entries; /* the writes of each staged entry, keyed by its number */
+    /* The writes of the entries that an unfinished large transaction has applied so far. Each
+     * record contains the writes of one entry, and its key is the number of that entry. */
+    struct zn_tree staged_entries;
 };
 
 /* A record store. Only one thread at a time may use it, and the struct must not move in memory. */
 struct zn_records {
     struct zn_records_image now;
-    struct zn_tree staged;  /* the published records plus the staged writes; or empty */
-    struct zmqnet_txn view; /* reads the published records */
-    size_t entry_bytes_max; /* for zn_effects_take_entry() */
+    /* The published records plus the writes of a large transaction whose last entry has not been
+     * applied yet. Empty if there is no such transaction. */
+    struct zn_tree staged;
+    struct zmqnet_txn view; /* a read-only transaction on the published records */
+    /* The size at which a transaction is split into several entries (zn_effects_take_entry()). */
+    size_t entry_bytes_max;
     struct zn_quota_share share;
 };
 

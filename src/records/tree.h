@@ -71,8 +71,8 @@ struct zn_tree zn_tree_clone(const struct zn_tree *tree);
  * clone shares. */
 void zn_tree_free(struct zn_tree *tree);
 
-/* These lookups return NULL if there is no such record. A returned record stays valid while it is
- * in the tree. */
+/* The next three functions look up one record, and return NULL if there is no such record. A
+ * returned record stays valid while it is in the tree. */
 const struct zn_kv *zn_tree_get(const struct zn_tree *tree, const void *key, size_t key_bytes);
 const struct zn_kv *zn_tree_first_after(const struct zn_tree *tree, struct zn_bound bound);
 const struct zn_kv *zn_tree_last_before(const struct zn_tree *tree, struct zn_bound bound);
@@ -87,9 +87,10 @@ struct zn_summary zn_tree_summarize(const struct zn_tree *tree, struct zn_bound 
 int zn_tree_visit(const struct zn_tree *tree, int (*visit)(const struct zn_kv *, void *arg),
                   void *arg);
 
-/* Both functions set *old to the record that had the key, or to NULL, and pass its reference to the
- * caller. zn_tree_put() takes over the caller's reference to `record`. They return false if memory
- * is short. In that case the tree's records are unchanged, and the caller keeps its reference. */
+/* zn_tree_put() and zn_tree_delete() set *old to the record that had the key, or to NULL, and pass
+ * its reference to the caller. zn_tree_put() takes over the caller's reference to `record`. Both
+ * return false if memory is short. In that case the tree's records are unchanged, and the caller
+ * keeps its reference. */
 bool zn_tree_put(struct zn_tree *tree, struct zn_kv *record, struct zn_kv **old);
 bool zn_tree_delete(struct zn_tree *tree, const void *key, size_t key_bytes, struct zn_kv **old);
 

@@ -23,7 +23,8 @@
 #include "records/read_set.h"
 #include "zmqnet_txn.h"
 
-/* With only `tree` set, the transaction may only read. */
+/* The handle through which a callback reads and writes records. A struct in which only `tree` is
+ * set is a valid read-only transaction. */
 struct zmqnet_txn {
     struct zn_tree *tree;
     struct zn_read_set *reads; /* collects the ranges that are read; may be NULL */
@@ -38,13 +39,16 @@ struct zmqnet_txn {
     bool commits_on_refusal;
     /* The transaction has committed, and its writes stay in the tree for the rest of the round. */
     bool commits;
+    /* The position in `undo` at which the writes of the current transaction start. */
     size_t first_undo;
-    uint64_t writes_n; /* numbers the writes; a rollback does not lower it */
+    /* The number of writes that the current transaction has made. A savepoint refers to a write by
+     * its number, so a rollback does not lower this counter, and no number is used twice. */
+    uint64_t writes_n;
     struct zn_bytes writes;
     uint64_t begin_bytes; /* the size of the tree when the transaction began */
     struct zn_quota_share *share;
     int error;         /* the error of a failed write, or 0 */
-    char problem[256]; /* explains an abort to the caller */
+    char problem[256]; /* the text that tells the caller why the transaction was aborted */
 };
 
 /* Begins a transaction that may write. */

@@ -29,8 +29,8 @@ bool sim_availability_is_calm_since(uint64_t time_us);
 /* Returns whether the cluster was calm for the whole call, the load was moderate, and the timeout
  * was long enough. Call this when the call ends. */
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);
-/* At the console, after the last fault: returns when the cluster has been calm for long enough.
- * A load that is not moderate is stopped first. */
+/* Waits until the cluster has been calm for so long that calls must succeed. If the load is not
+ * moderate, stops the load first. Call this at the console, after the last fault. */
 void sim_availability_await_calm(void);
 
 #endif

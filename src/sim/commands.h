@@ -22,10 +22,12 @@ bool sim_command_is_complete(void);
 /* Runs `zmqnet backup -n`, and writes the backup to sim_path_of_backup() at the console. Returns
  * how many appends the backup must contain. */
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader);
-/* In sim_command_overlapping_backups(), other backups overtake a backup from this replica. In
- * sim_command_backup_failover(), the source of a backup fails while a majority remains. Both need a
- * suspended nemesis, and must succeed at the first attempt. */
+/* Starts a backup from this replica, and requests other backups while the first one is in progress.
+ * Fails the run unless the first backup succeeds without starting again. The nemesis must be
+ * suspended. */
 void sim_command_overlapping_backups(const struct sim_host *replica);
+/* Starts a backup, and injects a fault at the replica that serves it, while a majority remains. The
+ * backup must succeed at the first attempt. The nemesis must be suspended. */
 void sim_command_backup_failover(void);
 /* Makes one attempt to back up the first log without -n, with a client that happens to reach this
  * replica. Returns whether the backup succeeded. */

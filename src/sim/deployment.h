@@ -15,7 +15,8 @@ struct sim_path {
     char text[64];
 };
 
-/* These functions return paths on a host's machine. */
+/* These functions return the paths, on a simulated machine, of a key file, of the data directory
+ * that contains a log, of the log's subdirectory in it, and of the log's backup. */
 struct sim_path sim_path_of_key(const char *owner);
 struct sim_path sim_path_of_data(unsigned log);
 struct sim_path sim_path_of_subdirectory(unsigned log);
@@ -26,7 +27,8 @@ void sim_deploy_first(void);
 /* Adds the host to the operator's peers file with a new key, and gives that key to the host. */
 void sim_deploy_list(struct sim_host *host, enum zmqnet_role role);
 
-/* Returns the number of a new key; 0 in a mesh without keys. */
+/* Creates a key, and returns the number by which the simulator refers to it. Returns 0 in a mesh
+ * without keys. */
 unsigned sim_deploy_new_key(void);
 /* Writes the secret key to sim_path_of_key(owner) on the machine `to`. */
 void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key);
@@ -38,8 +40,9 @@ void sim_deploy_peers(struct sim_machine *to);
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path);
 /* Deletes the data directories and the state on disk of a stopped host. */
 void sim_deploy_empty_disk(struct sim_host *host);
-/* Removes one log from a stopped host. With `is_meant`, the operator removes the log on purpose.
- * Otherwise the log's subdirectory is lost. */
+/* Removes one log from a stopped host. If `is_meant` is set, the operator removes the log on
+ * purpose, as with `zmqnet remove`. Otherwise the log's subdirectory just disappears, as in an
+ * accident. */
 void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant);
 /* Runs `zmqnet remove --restart-empty` for a shard. */
 void sim_deploy_restart_empty(struct sim_host *host, unsigned log);

@@ -12,8 +12,8 @@
 
 /* Returns the number of steps that a run of this plan would skip. */
 unsigned sim_fit_count_skipped(const struct sim_plan *plan);
-/* Gives each step that would be skipped another target or role. Removes a step that fits
- * nowhere. */
+/* Changes the target or the role of each step that the operator would skip, so that the step can
+ * run. Removes the step if no target or role allows it. */
 void sim_fit_steps(struct sim_plan *plan, struct zn_rand *rand);
 
 #endif

@@ -18,7 +18,7 @@
 
 struct sim_append {
     uint64_t id;
-    uint64_t floor;    /* the floor when the append began */
+    uint64_t floor;    /* the log's floor (defined above) when the append began */
     uint64_t position; /* position in the list, counted from 1, or 0 if not applied */
     bool never;        /* the client was told that the append will never be applied */
 };
@@ -26,7 +26,8 @@ struct sim_append {
 uint64_t sim_history_floor(unsigned log);
 /* Returns the length of the longest list that any replica has applied. */
 uint64_t sim_history_length(unsigned log);
-/* Returns the model of the records after `length` appends, which must have been applied. */
+/* Returns the number of the model (model.h) that describes a transactional log's records after
+ * `length` appends. These appends must have been applied. */
 uint64_t sim_history_model(unsigned log, uint64_t length);
 
 /* Checks a state that a replica holds, but has not reported to any client. */
@@ -34,8 +35,8 @@ void sim_history_state(const struct sim_host_log *at, const struct sim_state *st
 /* Checks and records that the replica has applied the append. The previous state must have been
  * checked, and the new state is `at->state`. */
 void sim_history_applied(const struct sim_host_log *at, struct sim_append *append);
-/* Checks the time of the entry. Call this after sim_history_applied(), unless the entry comes from
- * a backup. */
+/* Checks that a leader has assigned the entry's time, and that the time is not before that of the
+ * previous append. Call this after sim_history_applied(), unless the entry comes from a backup. */
 void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *entry);
 
 /* These three functions check a result that a client has received: an acknowledged append, an
@@ -46,11 +47,13 @@ void sim_history_never(const struct sim_host_log *at, struct sim_append *append)
 void sim_history_read(const struct sim_host_log *at, uint64_t floor,
                       const struct sim_state *result);
 
-/* Checks a backup that began at this floor, and that reaches up to the entry `index`. */
+/* Checks that a backup which ends at the entry `index` contains the first `floor` appends. `floor`
+ * is the value of sim_history_floor() when the backup began. */
 void sim_history_backup(const struct sim_host_log *at, uint64_t floor, uint64_t index);
 
-/* Call this when all programs have stopped and a backup is about to be restored. The backup must
- * reach `floor`. The next state that the checker sees determines where the list continues. */
+/* Tells the checker that a restore may shorten the list of appends. Call this when all programs
+ * have stopped and a backup is about to be restored. The backup must contain at least the first
+ * `floor` appends. The next state that the checker sees determines where the list continues. */
 void sim_history_rewind(unsigned log, uint64_t floor);
 
 #endif

@@ -21,8 +21,8 @@ void sim_nemesis_suspend(void);
 void sim_nemesis_resume(void);
 /* Injects the fault at once, even while the nemesis is suspended. */
 void sim_nemesis_strike_now(const struct sim_step *step);
-/* Crashes the host briefly after `changes` further changes to its directories. Works even while the
- * nemesis is suspended. */
+/* Arranges a kill or a power loss of the host, which happens soon after the host has created,
+ * renamed or removed `changes` more files. Works even while the nemesis is suspended. */
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
 
 /* Pauses the host without advancing its monotonic clocks, as when a virtual machine is frozen.

@@ -9,8 +9,9 @@
 
 #include "sim/plan.h"
 
-/* These functions run at the console. Each first waits until the previous recipe is done.
- * sim_operator_start_cluster() and sim_operator_begin() then start the next recipe in a thread. */
+/* The three functions below run at the console, and first wait until the previous recipe is done.
+ * sim_operator_start_cluster() then starts the cluster, and sim_operator_begin() starts the recipe
+ * of the step, each in a new thread. sim_operator_finish() only waits. */
 void sim_operator_start_cluster(void);
 void sim_operator_begin(const struct sim_step *step);
 void sim_operator_finish(void);

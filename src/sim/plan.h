@@ -22,7 +22,8 @@
 #include "base/simulation.h"
 #include "zmqnet.h"
 
-#define SIM_REPLICAS_MAX 10 /* in a whole run, because a name is never used again */
+/* The limit for a whole run, including removed replicas, because a name is never used again. */
+#define SIM_REPLICAS_MAX 10
 #define SIM_CLIENTS_MAX 2
 #define SIM_HOSTS_MAX (SIM_REPLICAS_MAX + SIM_CLIENTS_MAX)
 #define SIM_PLAIN_LOGS_MAX 7
@@ -58,12 +59,14 @@
     X(apply_in_loop, 0, 0, 1)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
     X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
-    X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX) /* number of keys that transactions write */        \
+    /* The number of different keys that transactions write. */                                    \
+    X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX)                                                     \
     X(fills_records, 0, 0, 1) /* some transactions fill a plain log's store to the last byte */    \
     /* Maximum size of one entry of a transaction; 0 means the production value. */                \
     X(staged_bytes, 0, 0, 1 << 20)                                                                 \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
-    /* The states store appends until together they have grown by this many bytes. */              \
+    /* The program's states grow with each append, until the states of all logs together have */   \
+    /* grown by this many bytes. */                                                                \
     X(growth_bytes, 0, 0, 64 << 20)                                                                \
     /* Entries between two snapshots; 0 means a quarter of log_entries. */                         \
     X(snapshot_entries, 0, 0, 1 << 20)                                                             \
@@ -83,7 +86,7 @@
     /* answer never changes. */                                                                    \
     X(rerun_ms, 0, 0, 100)                                                                         \
     X(calls_per_s, 20, 1, 100000)                                                                  \
-    /* The enum sim_load that applies while the operator follows a recipe. */                      \
+    /* Which calls the hosts make while the operator follows a recipe (enum sim_load). */          \
     X(idle_recipes, 0, 0, 2)                                                                       \
     X(body_bytes, 64, 8, 1 << 20) /* maximum size of a body */                                     \
     /* Selects a check of whitebox/cost_hooks.c. Random seeds never set it. */                     \
@@ -160,7 +163,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(REPLACE_DEAD, "replace-dead", OPERATOR, 0)                                                   \
     X(REPLACE_STOLEN, "replace-stolen", OPERATOR, 0)                                               \
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
-    /* amount=1 takes back a promotion that alpha has missed. */                                   \
+    /* With amount=1 and role=member, the target's promotion is undone while the first replica, */ \
+    /* which still believes that it leads, is frozen and has missed the promotion. */              \
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
     /* amount=1 renames a sole member. amount=2 also starts that member before its peers. */       \
     X(MOVE, "move", OPERATOR, 0)                                                                   \
@@ -200,11 +204,13 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     /* amount=2 restarts a shard empty instead of restoring it. */                                 \
     X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4)                                             \
-    /* With amount=1, the survivor is behind the last backup. */                                   \
+    /* With amount=1, the target is first cut off while a backup is taken, so that the replica */  \
+    /* from which the log is restored is behind that backup. */                                    \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
-    /* `amount` selects the variant in recipes/backups.c. */                                       \
+    /* Machines from before a restore return with their old data directories. `amount` selects */  \
+    /* a variant of sim_recipe_bring_back_old_machines(). */                                       \
     X(OLD_MACHINES, "old-machines", OPERATOR, 4)                                                   \
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
@@ -232,7 +238,8 @@ enum sim_action {
 
 #define SIM_DO_BUGGIFY_KIND(kind) ((enum sim_action)(SIM_DO_BUGGIFY + (int)ZN_BUGGIFY_##kind))
 
-/* The `amount` of a redeploy. */
+/* The variants of the action "redeploy", which installs a program that gives one entry a different
+ * result (recipes/redeploy.c). The step's `amount` selects the variant. */
 enum sim_redeploy {
     SIM_REDEPLOY_ANY,
     SIM_REDEPLOY_CLEANLY,
@@ -246,7 +253,9 @@ enum sim_redeploy {
     /* Deploys the fix for a bug at the target, which stops while the other replicas are down and so
      * takes a snapshot that nobody has compared. */
     SIM_REDEPLOY_UNCOMPARED,
-    SIM_REDEPLOY_VERSION, /* a rolling upgrade in which the codes differ */
+    /* A rolling upgrade in which the old and the new version return different codes for an
+     * entry. */
+    SIM_REDEPLOY_VERSION,
     SIM_REDEPLOYS,
 };
 
@@ -255,7 +264,8 @@ static inline bool sim_action_has_role(enum sim_action action)
     return action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK;
 }
 
-/* Which calls the programs make on their own. Bursts and probes are made under any load. */
+/* Which calls the hosts make as background load. Bursts of appends and probes (workload.h) are made
+ * regardless of this setting. */
 enum sim_load { SIM_LOAD_FULL, SIM_LOAD_NO_APPENDS, SIM_LOAD_NO_CALLS };
 
 struct sim_action_info {
@@ -269,7 +279,8 @@ struct sim_action_info {
 enum { SIM_TARGET_LEADER = SIM_HOSTS_MAX, SIM_TARGET_ALL, SIM_TARGETS };
 
 struct sim_step {
-    /* Start of the step. The time that steps have waited for the operator is added. */
+    /* When the step starts, counted from the start of the plan. If earlier steps had to wait for
+     * the operator, the step is postponed by the time that they waited. */
     uint32_t at_ms;
     enum sim_action action;
     unsigned target;
@@ -284,7 +295,8 @@ struct sim_plan {
 #undef X
     struct sim_step steps[SIM_STEPS_MAX];
     size_t steps_n;
-    /* The states of the `reach` lines, as sim_sometimes_find() numbers them. */
+    /* The ZN_SOMETIMES() states that the plan's `reach` lines require the run to reach, as
+     * sim_sometimes_find() numbers them. */
     int goals[SIM_GOALS_MAX];
     size_t goals_n;
     const char *origin; /* the name of the hand-written plan that this one varies, or NULL */

@@ -21,17 +21,25 @@ struct sim_body {
     const struct sim_host *stolen_from;
     struct zmqnet_id entry_id; /* the id under which the body was applied */
     uint64_t entry_index;      /* index of the entry in which the body was applied */
-    uint32_t cost_ms;  /* how long `apply` or `query` takes for it, while sim_world.has_costs */
+    /* How long `apply` or `query` takes for this body. Applies only while sim_world.has_costs is
+     * set. */
+    uint32_t cost_ms;
     bool has_run;      /* `apply` or `query` has started on the body, at any replica */
     bool was_changed;  /* a changed program has applied the body (struct sim_change) */
-    bool is_long_poll; /* `query` never answers it */
+    bool is_long_poll; /* the body is a query that the program never answers */
     bool is_answered_later;
-    bool is_constant; /* `query` takes `rerun_ms`, and replies nothing */
+    /* The body is a blocking query whose answer is always empty. Each run of it takes the plan's
+     * `rerun_ms`. */
+    bool is_constant;
     /* The next four fields are used only in a transactional log. */
     const struct sim_view *view; /* `query` answers with this view of the records; or NULL */
-    bool has_any_ending;         /* `execute` may refuse it; otherwise it always appends */
-    bool may_be_aborted;         /* one of its executions has exceeded a limit, or lacked memory */
-    bool was_refused;            /* its caller has got a refusal or an abort */
+    /* `execute` may draw any ending for this request (transactions.h). If false, `execute` always
+     * appends the request to the list. */
+    bool has_any_ending;
+    /* An execution of this request has exceeded a limit or lacked memory, so an abort is a correct
+     * result. */
+    bool may_be_aborted;
+    bool was_refused; /* the caller was told that this request was refused or aborted */
     struct sim_append append;
     struct sim_message message;
 };
@@ -48,12 +56,13 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
 /* Fails the run if the library must not let the program use this state. `use` describes the use,
  * for the failure's text. */
 void sim_program_check_state(const struct sim_host_log *log, const char *use);
-/* Call this at the start of each callback of the log, except the callbacks for snapshots. */
+/* Checks that the named callback runs in the right thread, and clears the previous reply. Call this
+ * at the start of each callback of the log, except the callbacks for snapshots. */
 void sim_program_enter(struct sim_host_log *log, const char *callback);
 /* Answers the queries that have returned ZMQNET_LATER, each with the state at the time of the
  * query. */
 void sim_program_answer_later(struct sim_host_log *log);
-/* A zmqnet_handler, whose `arg` is the host. */
+/* The program's message handler (a zmqnet_handler). Its `arg` is the host. */
 int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
 
 /* ---- the parts that transactions.c shares ---- */
@@ -75,8 +84,9 @@ void sim_program_begin_load(struct sim_host_log *log, const struct zmqnet_snapsh
 void sim_program_end_load(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot,
                           struct sim_state state);
 
-/* Returns by how many bytes this append makes the state grow. That is never more than its entry
- * takes, as disk/driver/budget.h assumes. */
+/* Returns by how many bytes this append makes the state grow. The growth never exceeds the size of
+ * the append's body, because disk/driver/budget.h assumes that a state grows no faster than its
+ * log. */
 size_t sim_program_growth(const struct sim_state *state, const struct sim_body *body);
 
 #endif

@@ -19,15 +19,16 @@ struct sim_effects {
     size_t reply_bytes;
 };
 
-/* These functions run in the thread of the log's callbacks. A function that is marked with ? may be
- * NULL. */
+/* The callbacks through which a subject sees a record store before and after each entry and each
+ * load of a snapshot. They run in the thread of the log's callbacks. */
 struct sim_record_observer {
     /* Returns false to stop the replica before the entry, as ZMQNET_CANNOT_APPLY does. */
     bool (*before_entry)(struct sim_host_log *log, const struct sim_effects *effects,
                          zmqnet_txn *txn);
     void (*after_entry)(struct sim_host_log *log, const struct sim_effects *effects,
                         zmqnet_txn *txn);
-    void (*before_load)(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot); /* ? */
+    /* May be NULL. */
+    void (*before_load)(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot);
     /* `txn` is NULL if loading has failed. */
     void (*after_load)(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot,
                        zmqnet_txn *txn);

@@ -14,8 +14,8 @@
 /* What the rules need to know about a cluster. */
 struct sim_cluster {
     const struct sim_plan *plan;
-    bool is_built_in;  /* as in struct sim_subject */
-    uint32_t releases; /* as in struct sim_subject */
+    bool is_built_in;  /* the program is not that of a user (subject.h) */
+    uint32_t releases; /* the number of releases of the program */
     uint32_t release;  /* the release that all members run */
     struct sim_cluster_host {
         bool is_listed;

@@ -16,7 +16,8 @@ void sim_service_start(struct sim_host *host);
  * sim_service_hang_up() sends SIGHUP, which makes the process reload its peers file and its key. */
 void sim_service_terminate(struct sim_host *host);
 void sim_service_hang_up(struct sim_host *host);
-/* Both functions disable the service. sim_service_stop() also waits until the process has
+/* sim_service_stop() and sim_service_kill() disable the service, so that it is not restarted, and
+ * end its process. sim_service_stop() shuts the process down cleanly, and waits until it has
  * exited. */
 void sim_service_stop(struct sim_host *host);
 void sim_service_kill(struct sim_host *host);

@@ -17,12 +17,13 @@ struct sim_record_observer;
 struct sim_subject {
     const char *name; /* prefix of the file names of shrunk plans */
     const char *usage;
-    /* Only the built-in subject knows all calls that are made, which the checks of the bounds on
-     * entries and memory need. */
+    /* True if the subject is the simulator's own program, and not a user's. The bounds on entries
+     * and on memory are checked only then, because these checks must know every call that is
+     * made. */
     bool is_built_in;
     void (*draw)(struct sim_plan *plan, uint32_t seed);
 
-    /* The operator installs the releases 1, 2, ... of the program. */
+    /* The number of releases of the program. The operator installs them in the order 1, 2, ... */
     uint32_t releases;
     uint32_t (*version_of)(uint32_t release);
 
@@ -35,7 +36,7 @@ struct sim_subject {
     void *(*work)(void *host); /* runs as a thread until the process is told to terminate */
     void (*closed)(struct sim_host *host);
 
-    const struct sim_record_observer *records; /* for a transactional log */
+    const struct sim_record_observer *records; /* checks the record store of a transactional log */
 
     /* Runs at the console, once the cluster has recovered from the last fault. May be NULL. */
     void (*check_recovery)(void);

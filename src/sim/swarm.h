@@ -9,11 +9,12 @@
 
 #include "sim/plan.h"
 
-#define SIM_SHARDED_SEEDS 4000000000u /* from here on, each seed draws a sharded log */
+#define SIM_SHARDED_SEEDS 4000000000u /* this seed and all higher seeds draw a sharded log */
 
 /* Draws everything: the cluster, several recipes and scenarios, and many faults. */
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed);
-/* Draws one scenario in a small cluster, with a few faults. The scenarios take turns. */
+/* Draws a plan with one scenario in a small cluster, and a few faults. `turn` selects the scenario,
+ * so that consecutive turns cover all scenarios. */
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn);
 /* Adds random settings and a few faults to a hand-written plan. Such a plan leads straight to a
  * rare state, and the additions explore the neighbourhood of that state. */

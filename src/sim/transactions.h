@@ -22,9 +22,11 @@
 /* Opens the program like sim_program_open(), whether or not the plan is transactional. */
 struct zmqnet_raft_options sim_transactions_open(struct sim_host_log *log);
 
-/* Checks the transaction that a query or a read has received. */
+/* Checks the `txn` that a query or a read has received. It must refuse writes, agree with the
+ * model, and show only records that have been applied. */
 void sim_transactions_check_reader(const struct sim_host_log *log, zmqnet_txn *txn);
-/* Ends the appends, and returns when each replica's status has the right number of records. */
+/* Stops the hosts from appending, and waits until each replica's status reports the number of
+ * records that its store contains. */
 void sim_transactions_check_status(void);
 
 struct sim_query_run {

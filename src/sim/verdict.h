@@ -15,22 +15,29 @@
     X(DURABILITY, "durability")     /* whitebox/storage_hooks.c */                                 \
     X(LINEARIZABLE, "linearizable") /* includes that no acknowledged append is lost */             \
     X(AT_MOST_ONCE, "at-most-once") /* no entry, handler or completion runs twice */               \
-    X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
-    X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive unchanged */           \
-    X(DELIVERY, "delivery")         /* whitebox/delivery_hooks.c */                                \
-    X(TRANSACTION, "transaction")   /* transactions.h */                                           \
-    /* Only its own client uses a session, and confirms only known outcomes. */                    \
+    /* A call that ends as "never applied" or "never sent" never takes effect. */                  \
+    X(NEVER, "never")                                                                              \
+    X(INTEGRITY, "integrity")     /* bodies, replies and snapshots arrive unchanged */             \
+    X(DELIVERY, "delivery")       /* whitebox/delivery_hooks.c */                                  \
+    X(TRANSACTION, "transaction") /* transactions.h */                                             \
+    /* Only the client that owns a session uses it, and that client confirms only appends whose */ \
+    /* outcome it knows. */                                                                        \
     X(SESSION, "session")                                                                          \
     /* The time of entries never decreases, and follows a majority of the clocks. */               \
     X(TIME, "time")                                                                                \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
-    X(DIVERGENCE, "divergence") /* a true alarm persists, and a diverged state is not passed on */ \
+    /* A real divergence raises an alarm that survives a restart, and no other replica receives */ \
+    /* the diverged state. */                                                                      \
+    X(DIVERGENCE, "divergence")                                                                    \
     X(LEADERSHIP, "leadership") /* the rules of on_leadership */                                   \
-    /* Nobody uses a stopped, outdated or different program, or the state of another log. */       \
+    /* A replica serves no calls if it has stopped, has too old a version, runs another */         \
+    /* program, or has the state of another log. */                                                \
     X(UNFIT, "unfit")                                                                              \
-    X(STORING, "storing")   /* storing a snapshot from the leader never waits for the program */   \
-    X(BACKLOG, "backlog")   /* a replaying leader hands over to a member that can serve */         \
+    X(STORING, "storing") /* storing a snapshot from the leader never waits for the program */     \
+    /* A new leader that is still replaying its log hands leadership over if another member has */ \
+    /* applied everything. */                                                                      \
+    X(BACKLOG, "backlog")                                                                          \
     X(GIVES_UP, "gives-up") /* no replica refuses to start, or stops, without a cause */           \
     X(WATCH, "watch")                                                                              \
     /* A flood locks no other caller out, and a call that is shed ends as "full". */               \
@@ -83,7 +90,7 @@ enum sim_progress {
 
 #define SIM_TEXT_MAX 768
 
-/* A Raft instance after its last step. */
+/* The state of a Raft instance after its last step. It is printed if the run fails. */
 struct sim_replica_report {
     uint64_t seen_us;
     const char *state; /* a string literal, or NULL if there has been no Raft instance */
@@ -97,7 +104,9 @@ struct sim_outcome {
     enum sim_check failed;
     char text[SIM_TEXT_MAX];
     bool has_verdict; /* false if the program under test has called exit(0) */
-    bool is_endless;  /* the run has used up its CPU time, as each attempt to shrink it would too */
+    /* The run has exceeded its limit of CPU time. Each attempt to shrink the plan would exceed the
+     * limit too. */
+    bool is_endless;
     /* The activity that a crash at this moment is blamed on, or "". */
     char activity[SIM_TEXT_MAX / 2];
     uint64_t hash, virtual_us;
@@ -112,9 +121,10 @@ const char *sim_check_name(enum sim_check check);
  * skipped step fails the run. */
 void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
 _Noreturn void sim_verdict_pass(void);
-/* Counts one event that a check has seen. */
+/* Counts one event of this kind towards its minimum in SIM_PROGRESS. */
 void sim_verdict_count(enum sim_progress kind);
-/* At the end of a run: fails unless every count has reached its minimum. */
+/* Fails the run unless every count has reached its minimum in SIM_PROGRESS. Call this at the end of
+ * a run. */
 void sim_verdict_check_progress(void);
 /* Sets the activity that a failure names ("while ...") if the process crashes or exits before the
  * next call of this function. */

@@ -17,7 +17,7 @@
 /* Waits like sim_wait() on the host, and keeps the host's watchers running meanwhile. Call this in
  * the thread of the host's workload. */
 void sim_watchers_run(struct sim_host *host, uint64_t until_us);
-/* Ends the appends, and returns when all watchers have caught up. */
+/* Stops the hosts from appending, and waits until every watcher has received the last value. */
 void sim_watchers_await_last_value(void);
 /* Checks that no watcher's call is open. Call this after the process has closed its node. */
 void sim_watchers_check_closed(const struct sim_host *host);

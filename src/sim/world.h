@@ -65,8 +65,9 @@ struct sim_state {
     uint64_t log_id;
     /* Version of the last entry. In a snapshot, the version that was passed to `save`. */
     uint64_t version;
-    uint64_t model;       /* number of the model of a transactional log's records (model.h) */
-    uint64_t grown_bytes; /* see sim_program_growth() */
+    uint64_t model; /* number of the model of a transactional log's records (model.h) */
+    /* How many bytes the appends have added to the state (sim_program_growth()). */
+    uint64_t grown_bytes;
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
@@ -79,7 +80,9 @@ struct sim_change {
     /* If true, the entry's code becomes SIM_CHANGED_CODE. If false, only the digest shows the
      * change. */
     bool is_of_code;
-    bool is_forbidden; /* no caller may get a result from the state after the changed entry */
+    /* No caller may get a result from the state after the changed entry. The program corrupts such
+     * replies, so that the check of linearizability fails if one reaches a caller. */
+    bool is_forbidden;
 };
 
 #define SIM_NEXT_ENTRY UINT64_MAX
@@ -105,38 +108,48 @@ struct sim_host_log {
     struct sim_state durable; /* the state that `sync` has made durable */
     /* The term in which this replica led at the last poll of its status, or 0. */
     uint64_t leads_term;
-    uint64_t last_index; /* from the last poll of the status */
-    uint32_t version;    /* from the last poll of the status */
+    uint64_t last_index; /* the replica's last index, at the last poll of its status */
+    uint32_t version;    /* the log's version, at the last poll of its status */
     struct {
         uint64_t index, recorded_us;
-    } configuration;  /* from the replica's last `log.members` record */
-    bool spoils_next; /* the next entry is applied wrongly */
-    /* This entry is applied wrongly in each replay, until the disk is emptied. */
+    } configuration; /* as the replica's last `log.members` log line reported it */
+    /* An injected bug: the program will apply the next entry wrongly, so that this replica
+     * diverges. */
+    bool spoils_next;
+    /* The index of the entry that `spoils_next` has hit, or 0. The program applies that entry
+     * wrongly again in each replay, until the disk is emptied. */
     uint64_t spoils_index;
     struct sim_change change;
-    bool restores;    /* only this log is opened with the option `restore` */
+    /* The host opens this log with the option `restore`, even if it restores no other log. */
+    bool restores;
     bool is_diverged; /* the library has reported a divergence that is not cured yet */
     bool is_foreign;  /* the state on disk belongs to another log */
     /* Index of the last loaded snapshot, which a state on disk must not be given again. */
     uint64_t loaded_index;
     struct sim_log_run {
-        uint64_t told_term;     /* the term that on_leadership last reported */
-        uint64_t deposed_us;    /* when `apply` first saw that told_term was over, or 0 */
-        unsigned deposed_n;     /* how many entries `apply` has seen since told_term was over */
+        uint64_t told_term; /* the term that on_leadership last reported */
+        /* When `apply` first ran although the replica no longer led in `told_term`, or 0. */
+        uint64_t deposed_us;
+        /* How many entries were applied after the replica lost leadership, and before on_leadership
+         * reported the loss. The check of leadership limits this delay. */
+        unsigned deposed_n;
         uint64_t refused_index; /* the entry that `apply` has reported it cannot apply, or 0 */
         struct sim_open_query *open_queries; /* queries that the program will answer later */
-        uint64_t records_n;  /* number of records that a transactional log has applied */
-        uint64_t reruns_us;  /* time spent on reruns of constant queries */
+        uint64_t records_n; /* number of records that a transactional log has applied */
+        /* The time spent on running the queries of the plan's `rerun_ms` again. It must stay within
+         * the share of time that the library allows for reruns. */
+        uint64_t reruns_us;
         unsigned users_n;    /* number of users of the handle `raft` outside its callbacks */
         bool is_held;        /* `save_begin` has been called, and `save` has not followed yet */
-        bool is_ready;       /* from the last poll of the status */
-        bool is_in_conflict; /* from the last poll of the status */
-        uint64_t reported_records_n;         /* from the last poll of the status */
-        struct sim_alarm alarm;              /* from the last poll of the status */
-        uint64_t polled_us;                  /* time of the last poll that found a Raft instance */
-        bool has_loaded;                     /* `load` has been called */
-        bool is_wal_full, is_short_of_space; /* from the last poll of the status */
-        bool has_damaged_snapshot;           /* as last seen by the hooks in whitebox/ */
+        bool is_ready;       /* the replica was ready at the last poll of its status */
+        bool is_in_conflict; /* the last polled status reported a conflict between logs */
+        uint64_t reported_records_n; /* the number of records in the last polled status */
+        struct sim_alarm alarm;      /* the divergence that the last polled status reported */
+        uint64_t polled_us;          /* time of the last poll that found a Raft instance */
+        bool has_loaded;             /* `load` has been called */
+        bool is_wal_full, is_short_of_space; /* as the last polled status reported */
+        /* The replica's snapshot is damaged, as last seen by the hooks in whitebox/. */
+        bool has_damaged_snapshot;
         /* Shards that wait for disk space, from the last poll of the sharded log's status. */
         uint32_t awaiting_space_n;
         /* The library has reported that the log has stopped, or that the log's version is too
@@ -154,12 +167,14 @@ struct sim_incarnation {
     unsigned logs_n; /* number of logs that the process opens */
     zmqnet_node *node;
     bool terminate, hang_up;   /* the process has received SIGTERM, or SIGHUP */
-    uint32_t stop_snapshot_ms; /* the value that the process passes for this option */
-    bool has_stop_snapshot;    /* log 0 has taken a snapshot during the stop */
-    uint32_t burst;            /* number of appends to make at once */
-    unsigned burst_log;        /* the log that receives the burst */
-    uint32_t cost_max_ms; /* highest `cost_ms` of the bodies that the callbacks have received */
-    uint64_t loaded_us;   /* when `load` last returned. It is in the future while `load` runs */
+    uint32_t stop_snapshot_ms; /* the process's value for the option of the same name */
+    bool has_stop_snapshot;    /* log 0 has taken a snapshot while the process was shutting down */
+    uint32_t burst;     /* the number of appends that the workload is asked to start at once */
+    unsigned burst_log; /* the log that receives the burst */
+    /* The highest `cost_ms` of the bodies that the callbacks have received. The check of deadlines
+     * allows this much extra time, because a call may wait behind such a callback. */
+    uint32_t cost_max_ms;
+    uint64_t loaded_us; /* when `load` last returned. It is in the future while `load` runs */
 };
 
 /* A machine that runs a replica or a client, as a service. */
@@ -175,15 +190,22 @@ struct sim_host {
     bool replace, restore, restore_as_copy; /* options with which the host opens its logs */
     uint32_t version, announced_version;    /* versions of the installed program */
     bool has_other_program;
-    bool omits_log;       /* the program does not open the last log */
-    bool was_given_state; /* some peers file so far has given the host a role with a state */
-    /* The host is listed again after a peers file without it, and may still have that file. */
+    bool omits_log; /* the program does not open the last log */
+    /* Some version of the peers file has made the host a member or an observer. Otherwise the
+     * library must never call `load` at this host. */
+    bool was_given_state;
+    /* The host was removed from the peers file and then added again. It may still have the file
+     * without its own name, so it may stop with ZMQNET_ENOPEER without failing the run. */
     bool is_listed_again;
     bool misses_files;         /* the operator forgets to copy the peers file to this host */
     uint64_t refuses_until_us; /* until this time, `apply` reports that it cannot apply entries */
-    bool may_give_up;          /* the operator knows that the host's key or data is bad */
-    bool may_load_damage;      /* a file was damaged while the host's process was running */
-    bool has_old_log;          /* the host's data directory is from before a restore */
+    /* The host may stop or refuse to start without failing the check "gives-up", because the
+     * operator knows that its key or its data is bad. */
+    bool may_give_up;
+    /* A file was damaged while the host's process was running. The process may be about to load
+     * that file, so it may stop with ZMQNET_EPROTO without failing the run. */
+    bool may_load_damage;
+    bool has_old_log;    /* the host's data directory is from before a restore */
     bool has_lost_files; /* the host has lost files to corruption, and has not repaired them yet */
     struct {
         uint64_t until_us;
@@ -201,15 +223,23 @@ struct sim_world {
     struct sim_machine *console; /* the operator's machine, which has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
     uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
-    bool may_differ;             /* a state was spoiled, and is not cured yet */
-    bool has_unrelated_logs;     /* the operator has brought two such logs together */
-    /* No replica may receive a state that was spoiled at this index. 0 means no ban. */
+    /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
+     * about a divergence is not a false alarm. */
+    bool may_differ;
+    /* The operator has connected replicas of two unrelated logs with the same name, so replicas may
+     * report a conflict. */
+    bool has_unrelated_logs;
+    /* The `spoiled_index` of a diverged state that must not spread, or 0. The run fails if a
+     * replica other than the recipe's target loads a snapshot of that state. */
     uint64_t banned_index;
     uint32_t version_max; /* the highest version that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
-    uint64_t staged_n; /* entries that leaders have appended for large transactions */
-    bool has_costs;    /* callbacks take the time given by `cost_ms` of struct sim_body */
-    /* The total number of appends in floods, and when the last flood ends. */
+    /* The number of extra entries that leaders have appended for large transactions. The check of
+     * amplification allows for them. */
+    uint64_t staged_n;
+    bool has_costs; /* callbacks take the time given by `cost_ms` of struct sim_body */
+    /* The total number of appends in the floods of neighbours.c, and when the last flood ends. The
+     * check of amplification allows for these appends. */
     uint64_t flood_appends_n, flood_until_us;
     bool was_restored[SIM_LOGS_MAX];
     /* Each log's id, or 0 if the log was not bootstrapped since the last restore. */
@@ -221,10 +251,12 @@ struct sim_world {
     struct sim_voters {
         uint64_t index, ids[SIM_REPLICAS_MAX];
     } voters[SIM_LOGS_MAX];
-    bool spares_last_log; /* the callbacks of the last log are exempt from hangs */
+    /* Faults that delay or hang callbacks do not affect the log with the highest number. */
+    bool spares_last_log;
     enum sim_load load;
     bool in_recipe;
-    /* New processes use the default time limit for the snapshot at a stop. */
+    /* A recipe relies on the snapshot that a replica takes when it stops. New processes then use
+     * the default `stop_snapshot_ms`, instead of a random value that may prevent the snapshot. */
     bool needs_stop_snapshots;
     /* The step that the operator is following, with its target resolved to a host. */
     struct sim_step recipe;

@@ -42,13 +42,16 @@ struct sim_inode {
     const void *lock; /* who holds flock(), or NULL */
 
     /* The fields of a file. */
-    bool is_unreadable; /* reads fail permanently with EIO */
-    /* Number of transient read errors, including errors of open() and stat(). */
+    bool is_unreadable; /* reads of the file fail permanently with EIO */
+    /* How many injected read errors the file has had, including errors of open() and stat(). A
+     * check uses this count to decide whether the library had a reason to quarantine the file. */
     unsigned read_errors_n;
     uint64_t bytes, durable_bytes;
     /* Time and offset of the last write with O_DSYNC, or 0. */
     uint64_t appended_us, appended_offset;
-    unsigned touches_n; /* number of calls of touch(1), which stands in for the mtime */
+    /* How often the operator has run touch(1) on the file. stat() reports this count as the
+     * mtime. */
+    unsigned touches_n;
     struct sim_sector *sectors;
     size_t sectors_n;
 

@@ -9,7 +9,8 @@
 #define SIM_MACHINES_MAX 32
 #define SIM_EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
 
-/* The comments say what the `amount` of a fault means. */
+/* The faults that a machine can have. Some faults have a strength, which is stored in `amount` of
+ * struct sim_faults. The comment on such a fault gives the meaning or the unit of `amount`. */
 enum sim_fault {
     SIM_FAULT_POWER_OFF,
     SIM_FAULT_NO_RESTART, /* a killed service is not restarted */
@@ -18,13 +19,13 @@ enum sim_fault {
     SIM_FAULT_NO_MEMORY,      /* one in `amount` allocations and thread starts fails */
     SIM_FAULT_SCARCE_MEMORY,  /* one in `amount` allocations fails after sim_memory_set_scarce() */
     SIM_FAULT_NO_DESCRIPTORS, /* one in `amount` new descriptors fails with EMFILE */
-    SIM_FAULT_SLOW_CALLBACKS, /* milliseconds for each callback */
+    SIM_FAULT_SLOW_CALLBACKS, /* each callback takes `amount` milliseconds */
     SIM_FAULT_HUNG_CALLBACKS,
-    SIM_FAULT_HUNG_SAVES, /* only `save` hangs */
-    SIM_FAULT_SLOW_LINK,  /* KiB a second */
-    SIM_FAULT_DELAY,      /* milliseconds for each packet */
+    SIM_FAULT_HUNG_SAVES, /* the program's `save` callback hangs, and its other callbacks work */
+    SIM_FAULT_SLOW_LINK,  /* the machine's link carries `amount` KiB a second */
+    SIM_FAULT_DELAY,      /* each packet is delayed by `amount` milliseconds */
     SIM_FAULT_NO_DNS,
-    SIM_FAULT_SLOW_DISK, /* milliseconds for each sync */
+    SIM_FAULT_SLOW_DISK, /* each sync takes `amount` milliseconds */
     SIM_FAULT_HUNG_DISK,
     SIM_FAULT_FULL_DISK,
     SIM_FAULT_READ_ERRORS,  /* one in `amount` reading calls fails with EIO */
@@ -49,9 +50,12 @@ struct sim_tripwire {
 struct sim_faults {
     uint64_t until_us[SIM_FAULTS];
     uint32_t amount[SIM_FAULTS];
-    /* When the slow callbacks end that began under an earlier `amount`. */
+    /* A new SIM_FAULT_SLOW_CALLBACKS overwrites `amount`, while a callback may still be sleeping
+     * for the old amount. This is the time by which all such callbacks have ended. The checks of
+     * deadlines allow for it. */
     uint64_t earlier_slow_callbacks_until_us;
-    /* Until when packets to each other machine are lost. */
+    /* For each other machine, by its number: the time until which packets to that machine are
+     * lost. */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX];
     uint64_t suspended_at_us; /* when the last suspend began */
     uint64_t resumed_us; /* when the last thread resumes after a pause. Threads resume one by one */
@@ -79,18 +83,20 @@ struct sim_hardware {
 };
 
 struct sim_machine {
-    const char *name;     /* also the machine's name in DNS */
-    bool has_filled_disk; /* a write has failed for lack of space, without a fault */
-    unsigned number;      /* the machine's address is 10.0.0.(number + 1) */
+    const char *name; /* also the machine's name in DNS */
+    /* A write has failed because the disk was really full, and not because of an injected fault. */
+    bool has_filled_disk;
+    unsigned number; /* the machine's address is 10.0.0.(number + 1) */
     struct sim_hardware hardware;
     struct sim_faults faults;
     struct sim_disk *disk;
     uint64_t monotonic_offset_us;
     int64_t realtime_error_us;
-    /* The extremes of realtime_error_us so far. */
+    /* The lowest and the highest value that realtime_error_us has had so far. */
     int64_t realtime_error_min_us, realtime_error_max_us;
     uint64_t realtime_set_us; /* when realtime_error_us last changed */
-    /* The latest clock race, in which all clocks gain time evenly during an interval. */
+    /* The latest fault of the clock source (sim_machine_race_clocks()). All clocks of the machine
+     * gain `gain_us` evenly between `from_us` and `until_us`. */
     struct sim_clock_race {
         uint64_t from_us, until_us, gain_us;
         uint64_t earlier_gains_us;

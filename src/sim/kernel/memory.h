@@ -20,13 +20,14 @@ void sim_free(void *block);
 /* Grows the array to at least `n` elements, and returns it. New elements are zero. */
 void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes);
 
-/* Between these two calls, malloc() also returns the simulator's own memory. This lets a check use
- * a data structure of the library without changing the run. The thread must not wait meanwhile. */
+/* Between sim_memory_begin_own() and sim_memory_end_own(), malloc() behaves like sim_alloc(): the
+ * memory belongs to no simulated process, and is never refused. This lets a check use a data
+ * structure of the library without changing the run. The thread must not wait meanwhile. */
 void sim_memory_begin_own(void);
 void sim_memory_end_own(void);
 
-/* Exposes the following allocations to SIM_FAULT_SCARCE_MEMORY, until one of them has failed. The
- * thread must not wait before it has turned this off again. */
+/* While `scarce` is on, SIM_FAULT_SCARCE_MEMORY may make an allocation fail, but only one. The
+ * thread must not wait before it has turned `scarce` off again. */
 void sim_memory_set_scarce(bool scarce);
 
 void sim_memory_open(void);

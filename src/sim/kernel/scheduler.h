@@ -6,9 +6,9 @@
 
 #include "sim/kernel/process.h"
 
-/* Starts the main thread. */
+/* Starts the main thread of the process, which calls `run`. */
 void sim_scheduler_add(struct sim_process *process, void *(*run)(void *), void *arg);
-/* Discards all threads without unwinding them. */
+/* Discards all threads of the process without unwinding their stacks. */
 void sim_scheduler_remove(struct sim_process *process);
 
 #endif

@@ -41,7 +41,8 @@ struct sim_socket {
     struct sim_descriptor descriptor;
     struct sim_socket *next; /* in the list of all sockets */
     enum sim_tcp_state state;
-    int error; /* why the socket was closed, until the program has seen the error */
+    /* The errno with which the connection has failed. It is kept until the program has seen it. */
+    int error;
     struct sim_machine *machine, *remote;
     uint16_t port, remote_port;
     struct sim_socket *peer;
@@ -55,7 +56,8 @@ struct sim_socket {
         /* Bytes that have arrived at the peer, and that the peer has not acknowledged yet. */
         size_t bytes;
         uint64_t since_us;
-        uint32_t smoothed_us; /* what the delays add to the estimate of the round trip */
+        /* How much delayed acknowledgements add to the estimate of the round-trip time. */
+        uint32_t smoothed_us;
         struct sim_event timeout;
     } delayed_ack;
     struct {

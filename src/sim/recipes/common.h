@@ -7,7 +7,9 @@
 #include "log/group/limits.h"
 #include "sim/world.h"
 
-#define SIM_SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
+/* A wait that is long enough for replicas to record each other's progress, which they do within a
+ * second. */
+#define SIM_SETTLE_US (3 * ZN_SECOND)
 #define SIM_MISTAKE_US (4 * ZN_SECOND) /* time until the operator notices a mistake */
 /* After this time, an idle shard has quiesced even on a slow clock. */
 #define SIM_QUIESCED_US (3 * ZN_QUIESCE_US / 2)
@@ -21,9 +23,11 @@ struct sim_host *sim_other_log_member(const struct sim_host *than);
 /* Returns whether the host is a member, and each log or shard has three members and no witness. */
 bool sim_is_one_of_three_members(const struct sim_host *host);
 
-/* The operator may be called away here, while the faults continue. */
+/* Sometimes sleeps for a random time between two steps of a recipe, as if the operator were called
+ * away. Faults continue meanwhile. */
 void sim_take_break(void);
-/* Visits the replicas that are listed or enabled, in a random order and with breaks. */
+/* Calls `act` for each replica that is listed or enabled, in a random order. The operator may take
+ * a break between two replicas. */
 void sim_for_each_replica(void (*act)(struct sim_host *host));
 
 /* Gives the operator's peers file to the host, which does not reload it yet. */
@@ -42,7 +46,8 @@ void sim_wait_for_calm(void);
 void sim_lose_machine(struct sim_host *host);
 void sim_copy_data(const struct sim_host *from, struct sim_host *to);
 
-/* Records the operator's backups at a restore of all logs. */
+/* Remembers a hash of the operator's backup files, for sim_have_backups_changed(). Call this when
+ * all logs are restored from these files. */
 void sim_note_restored_backups(void);
 /* Returns whether the operator's backups differ from those that sim_note_restored_backups() has
  * recorded. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Makes the calls to a user's program, with bodies from the user's generators. */
+/* The workload for a user's program. The bodies of its calls come from the generators that the user
+ * provides. */
 #ifndef ZN_SIM_USER_CALLS_H
 #define ZN_SIM_USER_CALLS_H
 

@@ -9,8 +9,9 @@
 
 #include "sim/user/replica.h"
 
-/* What is compared. Replies must agree even between releases. States and answers must agree only
- * within one release. */
+/* The kinds of observation that are compared between replicas: the reply to an entry, the state
+ * after it, and the answer to a query. Replies must agree even between releases. States and answers
+ * must agree only within one release. */
 enum sim_aspect { SIM_ASPECT_REPLY, SIM_ASPECT_STATE, SIM_ASPECT_ANSWER, SIM_ASPECTS };
 
 /* A reply, a digest, a snapshot, or the answer to a query. */

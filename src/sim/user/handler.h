@@ -6,9 +6,9 @@
 
 #include "sim/user/replica.h"
 
-/* A zmqnet_handler, whose `arg` is the host. */
+/* The zmqnet_handler that wraps the handler of the user's program. Its `arg` is the host. */
 int sim_user_handle(zmqnet_node *node, const struct zmqnet_message *message, void *host);
-/* A zmqnet_done. */
+/* The completion callback (a zmqnet_done) for messages that are sent to the user's program. */
 void sim_user_on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *unused);
 
 /* Both functions run in the process of the replica. sim_user_handler_begin() runs when the process

@@ -52,13 +52,16 @@ struct sim_replica {
     void *state;     /* the program's state, or NULL if the program is closed or has no state */
     zmqnet_txn *txn; /* reads the records of a transactional log, while they are checked */
 
-    uint64_t index;        /* index of the last entry in the state */
-    uint64_t loaded_index; /* the state after this entry came from `load` or from the disk; or 0 */
-    bool was_on_disk;      /* the state at loaded_index came from the disk, and not from `load` */
+    uint64_t index; /* index of the last entry in the state */
+    /* The index of the entry at which the state was last loaded from a snapshot or found on disk,
+     * or 0. A failure message uses it to name the likely cause of a difference. */
+    uint64_t loaded_index;
+    bool was_on_disk; /* the state at loaded_index came from the disk, and not from `load` */
     bool has_synced;
-    bool is_saving; /* between save_begin and save */
+    bool is_saving; /* `save_begin` has been called, and `save` has not followed yet */
     uint64_t saving_index;
-    /* Taken at `save_begin`, if the user's program has no `save_begin`. */
+    /* The serialized state. If the user's program has no `save_begin`, the simulator saves the
+     * state into this buffer when the library calls `save_begin`. */
     struct sim_bytes snapshot;
     struct sim_bytes reply; /* the last reply */
 };

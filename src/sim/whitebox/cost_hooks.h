@@ -6,9 +6,10 @@
 
 #include "log/protocols/message.h"
 
-/* A group of this host has sent the message. */
+/* Counts a protocol message that a log of the current host has sent. */
 void sim_costs_sent(const struct zn_protocol_message *m);
-/* A message from another replica has arrived at this host. */
+/* Reports that a message from another replica, which sent it at `sent_us`, has arrived at the
+ * current host. */
 void sim_costs_arrived(size_t bytes, uint64_t sent_us);
 
 #endif

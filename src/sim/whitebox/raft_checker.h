@@ -68,12 +68,15 @@ struct sim_raft_replica {
     uint64_t clock_offset_us;
     uint64_t clock_permille;
     bool has_state_on_disk;
-    /* The data directory may be stale in a way that the other replicas need not notice. */
+    /* The data directory may be an old copy, which the other replicas need not notice. The checker
+     * then does not require the replica to remember its earlier promises. */
     bool may_be_stale;
 
     /* The replica's state after the last step. */
     bool was_seen, leads;
-    bool may_discard; /* the replica has not yet applied any entry of a long WAL */
+    /* The replica is replaying a long WAL, and has applied none of it yet. If it becomes a witness
+     * now, it may discard entries, and so lower its commit index. */
+    bool may_discard;
     struct zn_raft_hard_state state;
     uint64_t last_index, last_term, commit_index;
     uint64_t configuration_hash, configuration_index;
@@ -92,7 +95,7 @@ struct sim_raft_replica {
         uint64_t member_id;
         bool has_voted;
         uint64_t index, round;
-        uint64_t round_us; /* when that round began */
+        uint64_t round_us; /* when the round of heartbeats `round` began */
     } answers[2 * ZN_RAFT_PEERS_MAX];
     int answers_n;
 
@@ -115,7 +118,7 @@ void sim_raft_check_received(struct sim_raft_replica *replica, const struct zn_r
 /* These functions check what zn_raft_next() and zn_raft_next_record() have returned. */
 void sim_raft_check_action(struct sim_raft_replica *replica, const struct zn_raft_action *action);
 void sim_raft_check_record(struct sim_raft_replica *replica, const struct zn_raft_record *record);
-/* Call this before zn_raft_persisted(). */
+/* Records that the WAL write in flight has become durable. Call this before zn_raft_persisted(). */
 void sim_raft_note_persisted(struct sim_raft_replica *replica);
 
 /* Releases the checker's tables with free(). */

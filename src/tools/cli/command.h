@@ -12,10 +12,11 @@
 
 #define ZN_DIAGS_MAX 256
 
-/* Exit with this code, or with that of a received signal. */
+/* Exits with this code. If SIGINT or SIGTERM was received, exits with the code for that signal
+ * instead. */
 _Noreturn void zn_command_exit(int code);
-/* Print a problem on stderr, and with --json also on stdout. Returns its exit code, or that of a
- * received signal. */
+/* Prints a problem on stderr, and with --json also on stdout. Returns the problem's exit code, or
+ * the exit code for SIGINT or SIGTERM if one was received. */
 int zn_command_report(const struct zn_options *o, struct zn_problem *problem);
 /* Like zn_command_report(), but takes the arguments of zn_problem_set(). */
 int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, const char *hint,
@@ -33,7 +34,7 @@ zmqnet_peers *zn_command_peers(const struct zn_options *o, bool warnings);
 /* Exits if the name is NULL or not in the peers file. */
 void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers, const char *name);
 
-/* Parse FIRST..LAST, or exit. */
+/* Parses a range of the form FIRST..LAST into *first and *last. Exits if the text is invalid. */
 void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first,
                       uint64_t *last);
 /* Reads all of standard input unchanged, so a trailing newline belongs to the message. Exits if the

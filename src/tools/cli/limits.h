@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The limits of this layer. */
+/* The limits of the `zmqnet` command. */
 #ifndef ZN_TOOLS_CLI_LIMITS_H
 #define ZN_TOOLS_CLI_LIMITS_H
 

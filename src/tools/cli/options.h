@@ -50,7 +50,7 @@ extern const struct zn_verb_row zn_verbs[ZN_VERBS_N];
 
 enum zn_option_kind {
     ZN_OPTION_FLAG,     /* bool */
-    ZN_OPTION_COUNT,    /* uint64_t, incremented each time */
+    ZN_OPTION_COUNT,    /* a uint64_t that counts how often the option is given */
     ZN_OPTION_TEXT,     /* const char * */
     ZN_OPTION_NUMBER,   /* uint64_t, min..max */
     ZN_OPTION_DURATION, /* uint64_t microseconds, min..max */
@@ -60,13 +60,15 @@ enum zn_option_kind {
 };
 
 struct zn_option {
-    /* Without "--". The option's environment variable is ZMQNET_NAME, with '_' for '-'. */
+    /* The option's name without "--". Its environment variable is ZMQNET_ followed by the name in
+     * upper case, with '_' for '-'. */
     const char *name;
     char letter; /* the short option; 0: none */
     enum zn_option_kind kind;
-    uint32_t verbs;      /* the verbs that accept the option, as bits (1 << verb) */
-    size_t offset;       /* the offset of the value in struct zn_options */
-    const char *values;  /* name of the value in help; NULL: takes none */
+    uint32_t verbs; /* the verbs that accept the option, as bits (1 << verb) */
+    size_t offset;  /* the offset of the value in struct zn_options */
+    /* The placeholder for the value in the help text, or NULL if the option takes no value. */
+    const char *values;
     const char *initial; /* the default, as the user would write the value; NULL: none */
     const char *help;
     uint64_t min, max;
@@ -99,9 +101,10 @@ struct zn_options {
     char **args; /* the words after the verb */
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
-    const char *log_name; /* NULL: the only log */
+    const char *log_name; /* --log-name, or NULL to use the replica's only log */
     const char *shard_key;
-    const char *data, *restore; /* the data directory; a backup to bootstrap from */
+    /* `data` is the data directory, and `restore` is a backup to bootstrap the log from. */
+    const char *data, *restore;
     bool replace, restore_as_copy, restore_other_log;
     bool ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart, restart_empty;
@@ -118,7 +121,7 @@ struct zn_options {
     bool disabled;
     uint64_t duration_us, warmup_us;
     uint64_t clients, size;
-    uint64_t inflight, rate; /* 0: not given */
+    uint64_t inflight, rate; /* 0 if the option was not given */
 };
 
 /* Parse argv[1..argc). `variable` works like getenv(). Reorders argv: the words after the verb move
@@ -131,7 +134,8 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *),
 
 /* Returns the verb with this name, or ZN_VERBS_N if there is none. */
 enum zn_verb zn_verb_find(const char *name);
-/* Fill in "unknown command ...; did you mean ...". Returns the exit code. */
+/* Describes in *problem that there is no verb with this name, and suggests a similar verb. Returns
+ * the exit code. */
 int zn_verb_unknown(const char *name, struct zn_problem *problem);
 
 #endif

@@ -18,7 +18,8 @@ void zn_output_text(struct zn_text *t);
 void zn_output_page(struct zn_text *t, bool json);
 /* Whether standard output has failed, or its reader has closed it. */
 bool zn_output_gone(void);
-/* Report the errno of another module's write to standard output. */
+/* Records that a write to standard output which bypassed this module has failed with this errno, so
+ * that zn_output_gone() and zn_output_end() take the failure into account. */
 void zn_output_failed(int error);
 /* Returns the exit code of the process, which is normally `code`. Returns ZN_EXIT_FAILED, after a
  * line on stderr, if standard output has failed. A closed pipe (EPIPE) is not a failure. */

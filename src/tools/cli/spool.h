@@ -13,9 +13,11 @@
 /* A spool buffers lines, and writes them to a descriptor in its own thread. So callers never wait
  * for a slow reader. */
 struct zn_spool {
-    int fd;        /* -1: not open */
-    int hangup_fd; /* equals `fd` if a hang-up that poll() reports on `fd` is final; otherwise -1 */
-    int wake_fd;   /* an eventfd that is written when `error` is set */
+    int fd; /* -1: not open */
+    /* The descriptor that an event loop polls to learn that the reader has left for good. It equals
+     * `fd`, or is -1 if another reader could still come, as with a named FIFO. */
+    int hangup_fd;
+    int wake_fd;      /* an eventfd that is written when `error` is set */
     atomic_int error; /* the errno of a permanent failure, or 0 */
     /* `fd` is a regular file. A file has no slow reader, but its file system may be frozen for
      * seconds. */
@@ -30,7 +32,8 @@ struct zn_spool {
     pthread_cond_t changed;   /* signalled when lines were added or written */
     struct zn_text batch;     /* the thread writes batch.bytes[done..batch.n) */
     size_t done;
-    int write_error;      /* the errno of the last write, which is retried; or 0 */
+    /* The errno of the last write if that write failed and is being retried, or 0. */
+    int write_error;
     struct zn_text lines; /* the lines that wait for the next batch */
     uint64_t dropped;     /* the number of lines dropped since the last report */
     uint64_t warned_us;   /* when dropped lines were last reported */

@@ -33,8 +33,10 @@ void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *e
 
 /* A reader's position in the stream of events. */
 struct zn_http_cursor {
-    uint64_t last;     /* the id of the last event that was read */
-    uint64_t expected; /* the number of the next event that was added after the reader began */
+    uint64_t last; /* the id of the last event that was read */
+    /* The `number` of the next new event that the reader should receive. If the next buffered event
+     * has a higher number, the reader has missed events, and is told how many. */
+    uint64_t expected;
 };
 
 /* Returns a cursor for a reader that has already received all events up to the id `last`. */

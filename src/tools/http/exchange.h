@@ -30,14 +30,17 @@ struct zmqnet_http {
     int fd;            /* the listening socket; -1 once the daemon owns it */
     struct MHD_Daemon *daemon;
     struct zn_clofork_port port;
-    unsigned generation; /* the fork generation of the process that opened the server */
+    /* Zn_fork_generation() when the server was opened. A forked child sees another value, and so
+     * knows that the server is not its own. */
+    unsigned generation;
     struct zn_http_events events;
 
     /* Held for reading while a request uses the node, so that the node is not freed meanwhile. */
     pthread_rwlock_t node_lock;
-    pthread_mutex_t turnstile; /* held while waiting for node_lock */
-    zmqnet_node *node;         /* NULL: the node is closed */
-    zmqnet_raft *raft;         /* NULL: none */
+    /* Held while waiting for node_lock, so that a stream of readers cannot starve a writer. */
+    pthread_mutex_t turnstile;
+    zmqnet_node *node; /* NULL: the node is closed */
+    zmqnet_raft *raft; /* NULL: none */
 
     pthread_mutex_t lock; /* guards the fields below */
     struct zn_http_slots slots;

@@ -12,15 +12,21 @@
 
 /* What the server knows of one connection. */
 struct zn_http_slot {
-    int fd;          /* -1: the slot is free */
-    uint8_t network; /* a hash of the address */
+    int fd; /* -1: the slot is free */
+    /* A hash of the client's network address. A nearly full server evicts a connection of the
+     * network that holds the most slots. */
+    uint8_t network;
     /* Exempt from eviction, because the connection waits for the receipt of a message. */
     bool is_pinned;
     uint64_t since_us; /* when the wait for the current request began */
 
     /* Any thread may access the following fields. */
-    atomic_bool is_shut_down;     /* buffered requests must not be executed */
-    _Atomic uint64_t deadline_us; /* UINT64_MAX while a response is being streamed */
+    /* The server has shut the connection down, so requests that are still buffered must not be
+     * executed. */
+    atomic_bool is_shut_down;
+    /* The time after which the connection may be closed, or UINT64_MAX while a response is being
+     * streamed. */
+    _Atomic uint64_t deadline_us;
 };
 
 struct zn_http_slots {

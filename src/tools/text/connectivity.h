@@ -15,9 +15,11 @@
 struct zn_link_report {
     enum zmqnet_state state; /* 0: not known */
     enum zmqnet_cause cause; /* why the connection is in this state */
-    const char *endpoint;    /* the first replica's address for the second; "": not known */
-    bool absent;             /* the second replica is not in the peers file of the first */
-    bool differs;            /* the second replica has a different peers file than the first */
+    /* The address at which the reporting replica connects to the other replica, or "" if
+     * unknown. */
+    const char *endpoint;
+    bool absent;  /* the other replica is not in the reporting replica's peers file */
+    bool differs; /* the two replicas have different peers files */
 };
 
 /* The connectivity matrix: one row per replica of the peers file. A replica reaches itself. */
@@ -25,23 +27,30 @@ struct zn_connectivity {
     const zmqnet_peers *peers;
     int n;
     const char *names[ZN_REPLICAS_MAX];
-    struct zn_set answered; /* replicas whose row is their own answer */
-    struct zn_set known;    /* the replicas in `answered`, plus those whose row is gossip */
+    struct zn_set answered; /* the replicas that have answered the status query themselves */
+    /* The replicas whose row of `cells` is filled in, either from their own answer or from what
+     * another replica has heard from them (gossip). */
+    struct zn_set known;
     /* Replicas that timed out; gossip about their links is ignored. Set before the first
      * zn_connectivity_add(). */
     struct zn_set silent;
+    /* The age of the information in each row of `cells`. Newer gossip replaces older gossip. */
     uint64_t age_us[ZN_REPLICAS_MAX];
     bool has_log; /* replicas keep a replicated log */
     struct zn_link_report cells[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* [from][to] */
 
     /* Results of zn_connectivity_analyze(). */
-    /* the peers that each replica is connected to both ways */
+    /* For each replica, the peers to which it is connected in both directions. */
     struct zn_set mutual[ZN_REPLICAS_MAX];
-    struct zn_set lost;      /* the replicas that no other replica is known to reach */
-    struct zn_set majority;  /* replicas with connections to more than half of all */
-    struct zn_set connected; /* the maximum clique */
-    bool exact;              /* false: the search gave up; a larger clique may exist */
-    int fix_from, fix_to;    /* the link to fix first; both are equal if there is none */
+    struct zn_set lost;     /* the replicas that no other replica is known to reach */
+    struct zn_set majority; /* the replicas that reach more than half of all replicas */
+    /* The largest set of replicas that are all connected to each other (a maximum clique). */
+    struct zn_set connected;
+    /* False if the search for `connected` was cut short, so that a larger set may exist. */
+    bool exact;
+    /* The broken link that the operator should repair first, as two replica indexes. The indexes
+     * are equal if there is no such link. */
+    int fix_from, fix_to;
 };
 
 void zn_connectivity_init(struct zn_connectivity *m, const zmqnet_peers *peers);

@@ -27,7 +27,7 @@ struct zn_appended {
     int code;          /* the code with which the program refused the command, or 0 */
     const void *reply; /* the reply of `execute` or `apply`; shown unless it is empty */
     size_t reply_bytes;
-    bool is_reply_lost; /* the append ended with ZMQNET_EREPLY */
+    bool is_reply_lost; /* the append was applied, but its reply is not available (ZMQNET_EREPLY) */
 };
 /* Describes in *problem an append that failed. `status` comes from its zmqnet_result. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);

@@ -16,11 +16,13 @@ struct zn_bench {
     size_t inflight; /* messages that a client may have open at once */
     struct zmqnet_call call;
 
-    /* Every message due while measuring counts in `sent`, and after the run in `ok` or `failed`.
-     * Only messages that reach their quorum are ok and have a latency. */
+    /* `sent` counts the messages that were scheduled during the measurement. After the run, each of
+     * them is also counted in `ok` or in `failed`. Only messages that reach their quorum are ok and
+     * have a latency. */
     uint64_t sent, ok, failed;
     uint64_t failed_as[ZN_PROBLEMS_N];
-    struct zn_problem worst; /* the worst failure; its `exit` is 0 if nothing failed */
+    /* The failure with the highest exit code. Its `exit` is 0 if nothing failed. */
+    struct zn_problem worst;
     struct zn_histogram latency_us;
     /* The round-trip times of acks, as the coordinator measured them. The histograms are for the
      * first ack of another replica, the ack that completed a majority (the coordinator's own ack
@@ -49,7 +51,8 @@ struct zn_bench_system {
     void (*close)(zmqnet_node **node);
 };
 
-/* Put the load of the options on the system, and report the measurements. Returns the exit code. */
+/* Runs the benchmark that the options describe against the system, and reports the measurements.
+ * Returns the exit code. */
 int zn_bench(const struct zn_options *o, const struct zn_bench_system *system);
 
 /* Records the result of a message that a client sent through the replica `via`. */

@@ -7,13 +7,13 @@
 /* The kinds of event in the life of a message. They are listed in causal order, which breaks ties
  * between equal times. */
 enum zn_moment_kind {
-    ZN_MOMENT_TAKEN,   /* the coordinator takes the message */
-    ZN_MOMENT_OWN,     /* the outcome at the coordinator itself */
+    ZN_MOMENT_TAKEN,   /* the coordinator accepts the message */
+    ZN_MOMENT_OWN,     /* the coordinator's own delivery of the message ends */
     ZN_MOMENT_SENT,    /* a request is sent */
     ZN_MOMENT_HANDLED, /* the handler of another replica has answered */
-    ZN_MOMENT_OUTCOME, /* the outcome at another replica */
+    ZN_MOMENT_OUTCOME, /* the delivery to another replica ends */
     ZN_MOMENT_RECEIPT,
-    ZN_MOMENT_LATE, /* an answer arrives after the outcome */
+    ZN_MOMENT_LATE, /* a replica answers after its delivery has already ended */
 
     /* The remaining kinds describe steps that are still in progress. */
     ZN_MOMENT_OPEN,       /* the message has no receipt yet */

@@ -10,7 +10,7 @@
 /* What one replica has reported about itself and the mesh. */
 struct zn_view {
     const struct zmqnet_replica *replica;
-    zmqnet_status *status; /* the last answer; NULL: none */
+    zmqnet_status *status; /* the replica's last answer, or NULL if there is none */
     /* "up" if the replica answered, "down" if it failed, and "unknown" if it has done neither. */
     const char *state;
     /* The number of replicas that this replica sees as up, including itself, or 0 without an
@@ -23,11 +23,15 @@ struct zn_view {
     int code;                /* the error of the last query; 0: none */
     enum zmqnet_cause cause; /* the cause of the error, if it adds anything to `code` */
     const char *why;         /* the text of the cause, or of the error */
-    struct zmqnet_id trace;  /* the message to ask about; {0}: none */
-    uint64_t answered_us;    /* when the answer came */
-    /* In this round, the replica has answered, is being asked, or is known to be down. */
+    /* The id of the message whose trace the query requests, or all zero for no trace. */
+    struct zmqnet_id trace;
+    uint64_t answered_us; /* when the answer came */
+    /* Whether the current zn_views_query() has sent its query to this replica, or has found the
+     * replica down. Either way, the replica is not queried again in that call. */
     bool asked;
-    struct zn_latch settled; /* opened when the answer came, or cannot come */
+    /* The latch on which zn_views_query() waits. It opens when the replica's answer has arrived, or
+     * the query has failed. */
+    struct zn_latch settled;
 };
 
 /* Why there is no answer, with the address of the replica if the address helps. */
@@ -38,8 +42,10 @@ struct zn_view {
 struct zn_views {
     const struct zn_options *o;
     zmqnet_peers *peers;
-    zmqnet_node *node;   /* the client of the command, connected to every replica */
-    uint64_t network_us; /* the network delay of connecting to and querying the farthest replica */
+    zmqnet_node *node; /* the client of the command, connected to every replica */
+    /* The time that the round trips for connecting to and querying the farthest replica take.
+     * Timeouts are extended to allow for it. */
+    uint64_t network_us;
     /* The views of the replicas that are asked. The view of options->name comes first. */
     struct zn_view views[ZN_REPLICAS_MAX];
     size_t n, all;   /* the number of replicas that are asked, and the number in the peers file */
