@@ -125,14 +125,19 @@ def test_a_circle_of_calls_is_refused_in_any_layer(tidy):
 
 def test_a_pure_layer_may_not_use_os(tidy, tmp_path):
     user = "int zn_now(void); int f(void) { return zn_now(); }"
-    objects = {"os_a.c.o": "int zn_now(void) { return 0; }", "node_a.c.o": user, "raft_a.c.o": user}
+    objects = {
+        "os_a.c.o": "int zn_now(void) { return 0; }",
+        "mesh_loop_a.c.o": user,
+        "raft_a.c.o": user,
+    }
     for name, code in objects.items():
         subprocess.run(
             ["cc", "-xc", "-c", "-o", tmp_path / name, "-"], input=code.encode(), check=True
         )
     build = f"rule ar\n  command = ar rc $out $in\nbuild src/libzmqnet.a: ar {' '.join(objects)}\n"
+    sources = {"src/os/a.c": "", "src/mesh/loop/a.c": "", "src/raft/a.c": ""}
     assert (
-        tidy("check_symbols", {"build.ninja": build}, ".")
+        tidy("check_symbols", {"build.ninja": build, **sources}, ".")
         == "src/raft/a.c: zn_now belongs to src/os, and this layer is pure"
     )
 

@@ -62,6 +62,7 @@ def leads(page):
     return page.split("**Where another system is ahead:**\n\n")[1].split("\n\n")[0].splitlines()
 
 
+@pytest.mark.quick
 def test_a_higher_median_rate_is_ahead(write):
     page = write(
         report_logs.embedded,
