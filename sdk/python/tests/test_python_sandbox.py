@@ -906,7 +906,7 @@ def test_keys_and_indexes_sort_as_their_values_do(annotation, strategy):
 
 def test_the_keys_on_disk_never_change():
     for value, is_descending, key in json.loads(
-        pathlib.Path(__file__).with_name("service_keys.json").read_text()
+        (pathlib.Path(__file__).parents[2] / "tests/service_keys.json").read_text()
     ):
         order = (
             {"$date": "date-time", "$bytes": "bytes"}.get(next(iter(value)))
