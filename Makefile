@@ -169,8 +169,10 @@ bootstrap:
 with-tests: $(BUILD)/build.ninja
 	@test -d $(BUILD)/bench || $(MESON) configure $(BUILD) -Dtests=true
 
-# -g1 keeps the functions and lines that a backtrace needs, and compiles much faster than -g.
-$(RELEASE)/build.ninja: SETUP = -Doptimization=3 -Db_lto=true -Dtests=false -Ddebug=false -Dc_args=-g1
+# -g1 keeps the functions and lines that a backtrace needs, and compiles much faster than -g. It goes into CFLAGS,
+# because Meson ignores the user's CFLAGS if -Dc_args is given.
+$(RELEASE)/build.ninja: SETUP = -Doptimization=3 -Db_lto=true -Dtests=false -Ddebug=false
+$(RELEASE)/build.ninja: export CFLAGS := -g1 $(CFLAGS)
 
 $(BUILD)/build.ninja $(RELEASE)/build.ninja:
 	@command -v $(MESON) > /dev/null || { echo "no meson: run scripts/bootstrap first" >&2; exit 1; }
