@@ -60,8 +60,8 @@ def test_the_documented_programs_pass_the_type_checker(tmp_path):
         "docs/guides/watch.md",
         *BUILDS_ON,
     } <= found
-    for path in env.ROOT.glob("sdk/node/tests/node_*types.ts"):
-        shutil.copy(path, programs)
+    for name in "node_types.ts", "node_service_types.ts":
+        shutil.copy(env.ROOT / "sdk/node/tests" / name, programs)
 
     done = proc.run(
         built.node_types() / ".bin/tsc",
