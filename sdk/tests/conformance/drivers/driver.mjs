@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: MIT
+/* The driver of the package for Node.js. ../README.md describes its requests and instructions. */
+import { createInterface } from "node:readline";
+import { Refused, index, open, service, table } from "zmqnet";
+import { sandbox } from "zmqnet/testing";
+
+const ROUNDS_MAX = 1000000;
+const BOUNDS = { gt: "gt", ge: "gte", lt: "lt", le: "lte" };
+
+const mapValues = (object, convert) =>
+    Object.fromEntries(Object.entries(object).map(([name, value]) => [name, convert(value)]));
+
+/* ---- the service ---- */
+
+/* Node.js has no types at run time. So only the constraint "natural" needs a schema. */
+function schemaOf(row) {
+    const naturals = Object.keys(row).filter((name) => row[name] === "natural");
+    if (naturals.length === 0) return undefined;
+    const validate = (value) => {
+        const name = naturals.find((name) => !(value[name] >= 0));
+        return name ? { issues: [{ message: "it is negative", path: [name] }] } : { value };
+    };
+    return { "~standard": { version: 1, vendor: "suite", validate } };
+}
+
+function makeService({ name = "Suite", tables, indexes = {} }) {
+    function interpret({ program }) {
+        return JSON.stringify(plain(interpreter(this)(JSON.parse(program))));
+    }
+    return service({
+        name,
+        state() {
+            const state = mapValues(tables, ({ row }) => table({ schema: schemaOf(row) }));
+            const declare = ({ table, fields, unique }) => index(state[table], fields, { unique });
+            return { ...state, ...mapValues(indexes, declare) };
+        },
+        commands: { command: interpret },
+        queries: { query: interpret },
+    });
+}
+
+/* ---- instructions ---- */
+
+/* The JSON that stands for a result. */
+function plain(value) {
+    if (Array.isArray(value)) return value.map(plain);
+    if (value instanceof Date) return ["time", value.getTime()];
+    if (Buffer.isBuffer(value)) return ["bytes", value.toString("hex")];
+    return typeof value === "object" && value !== null ? mapValues(value, plain) : (value ?? null);
+}
+
+function search(source, values, { reverse, ...bounds }) {
+    let range = values.length > 0 ? source.range(...values) : source.all();
+    for (const [name, value] of Object.entries(bounds)) range = range[BOUNDS[name]](value);
+    return reverse ? range.reverse() : range;
+}
+
+function interpreter(state) {
+    const variables = new Map();
+
+    /* These get the values of their operands. */
+    const functions = {
+        do: (...values) => values.at(-1),
+        list: (...values) => values,
+        key: (...values) => values,
+        time: (ms) => new Date(ms),
+        bytes: (hex) => Buffer.from(hex, "hex"),
+        missing: () => undefined,
+        add: (a, b) => a + b,
+        let: (name, value) => void variables.set(name, value),
+        var: (name) => variables.get(name),
+        same: (a, b) => a === b,
+        field: (owner, name) => owner[name],
+        assign: (owner, name, value) => void (owner[name] = value),
+        push: (list, value) => void list.push(value),
+        get: (table, key) => state[table].get(key),
+        has: (table, key) => state[table].has(key),
+        set: (table, key, row) => void state[table].set(key, row),
+        delete: (table, key) => state[table].delete(key),
+        clear: (table) => state[table].clear(),
+        size: (table) => state[table].size,
+        search: (name, values, bounds) => search(state[name], values, bounds),
+        first_of: (name, ...values) => state[name].first(...values),
+        count_of: (name, ...values) => state[name].count(...values),
+        first: (found) => found.first(),
+        count: (found) => found.size,
+        keys: (found) => [...found.keys()],
+        rows: (found) => [...found],
+        page: (found, limit, cursor) => Object.values(found.keys().page(limit, cursor)),
+    };
+
+    /* These evaluate their operands by themselves. */
+    const forms = {
+        each(search, keyName, rowName, body) {
+            let roundsN = 0;
+            for (const [key, row] of evaluate(search).entries()) {
+                variables.set(keyName, key).set(rowName, row);
+                evaluate(body);
+                if (++roundsN === ROUNDS_MAX) break;
+            }
+            return roundsN;
+        },
+        repeat(low, high, name, body) {
+            for (let i = low; i < high; i++) {
+                variables.set(name, i);
+                evaluate(body);
+            }
+        },
+        when: (a, b, body) => (evaluate(a) === evaluate(b) ? evaluate(body) : null),
+        attempt(body) {
+            try {
+                return { value: evaluate(body) };
+            } catch (error) {
+                return { error: error.message };
+            }
+        },
+    };
+
+    function evaluate(expression) {
+        if (typeof expression !== "object" || expression === null) return expression;
+        if (!Array.isArray(expression)) return mapValues(expression, evaluate);
+        const [name, ...operands] = expression;
+        return name in functions
+            ? functions[name](...operands.map(evaluate))
+            : forms[name](...operands);
+    }
+    return evaluate;
+}
+
+/* ---- requests ---- */
+
+/* A request has the names and the units of Python. */
+function translate(options) {
+    const entries = Object.entries(options).map(([name, value]) => [
+        name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()),
+        name.endsWith("timeout") ? 1000 * value : value,
+    ]);
+    return Object.fromEntries(entries);
+}
+
+let handle;
+
+async function call({ request, program, options }) {
+    const caller = Object.keys(options).length > 0 ? handle.using(translate(options)) : handle;
+    return JSON.parse(await caller[request]({ program: JSON.stringify(program) }));
+}
+
+const requests = {
+    sandbox({ service }) {
+        handle = (handle ? handle.upgrade : sandbox)(makeService(service));
+    },
+    async open({ service, options }) {
+        handle = await open(makeService(service), translate(options));
+    },
+    close: () => handle.close(),
+    command: call,
+    query: call,
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+    const members = JSON.parse(line);
+    try {
+        console.log(JSON.stringify({ value: (await requests[members.request](members)) ?? null }));
+    } catch (error) {
+        const code = error instanceof Refused ? error.code : null;
+        console.log(JSON.stringify({ error: { kind: error.name, code, text: error.message } }));
+    }
+}

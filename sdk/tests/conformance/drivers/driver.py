@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: MIT
+"""The driver of the package for Python. ../README.md describes its requests and instructions."""
+
+import dataclasses
+import datetime
+import itertools
+import json
+import sys
+import typing
+
+import pydantic
+
+import zmqnet
+import zmqnet.testing
+
+ROUNDS_MAX = 1_000_000
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+MILLISECOND = datetime.timedelta(milliseconds=1)
+TYPES = {
+    "bool": bool,
+    "bytes": bytes,
+    "float": float,
+    "int": int,
+    "list": list[int],
+    "natural": typing.Annotated[int, pydantic.Field(ge=0)],
+    "str": str,
+    "time": datetime.datetime,
+}
+
+# ---- the service ----
+
+
+def annotation_of(described, has_dicts=False):
+    if isinstance(described, list):
+        return tuple[tuple(map(annotation_of, described))]
+    if isinstance(described, dict):
+        fields = {name: annotation_of(field, has_dicts) for name, field in described.items()}
+        if has_dicts:
+            return typing.TypedDict("Row", fields)
+        return dataclasses.make_dataclass("Row", fields.items())
+    annotation = TYPES[described.rstrip("?")]
+    return typing.Optional[annotation] if described.endswith("?") else annotation
+
+
+def build(annotation, value):
+    """Converts the dicts in a value to the dataclasses of its type."""
+    if not (dataclasses.is_dataclass(annotation) and isinstance(value, dict)):
+        return value
+    fields = dataclasses.fields(annotation)
+    return annotation(**{field.name: build(field.type, value[field.name]) for field in fields})
+
+
+def column(row, field):
+    for name in field.lstrip("-").split("."):
+        row = row[name]
+    return -row if field.startswith("-") else row
+
+
+def make_service(described):
+    members, annotations, row_types = {}, {}, {}
+    for name, table in described["tables"].items():
+        row_types[name] = annotation_of(table["row"], table.get("has_dicts"))
+        annotations[name] = zmqnet.Table[annotation_of(table["key"]), row_types[name]]
+        members[name] = zmqnet.table()
+    for name, index in described.get("indexes", {}).items():
+        members[name] = zmqnet.index(
+            members[index["table"]],
+            lambda row: tuple(column(row, field) for field in index["fields"]),
+            unique=index.get("unique", False),
+        )
+
+    def interpret(state, program):
+        return json.dumps(plain(Interpreter(state, row_types).evaluate(json.loads(program))))
+
+    def command(self, program: str) -> str:
+        return interpret(self, program)
+
+    def query(self, program: str) -> str:
+        return interpret(self, program)
+
+    members.update(command=zmqnet.command(command), query=zmqnet.query(query))
+    members["__annotations__"] = annotations
+    return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
+
+
+# ---- instructions ----
+
+
+def plain(value):
+    """The JSON that stands for a result."""
+    if dataclasses.is_dataclass(value):
+        value = vars(value)
+    if isinstance(value, dict):
+        return {name: plain(item) for name, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [plain(item) for item in value]
+    if isinstance(value, datetime.datetime):
+        return ["time", (value - EPOCH) // MILLISECOND]
+    return ["bytes", value.hex()] if isinstance(value, bytes) else value
+
+
+def assign(owner, name, value):
+    if isinstance(owner, dict):
+        owner[name] = value
+    else:
+        setattr(owner, name, value)
+
+
+class Interpreter:
+    def __init__(self, state, row_types):
+        self._variables = variables = {}
+
+        def source(name):
+            return getattr(state, name)
+
+        def set_row(table, key, row):
+            source(table)[key] = build(row_types[table], row)
+
+        def delete(table, key):
+            return key in source(table) and source(table).__delitem__(key) is None
+
+        # These get the values of their operands.
+        self._functions = {
+            "do": lambda *values: values[-1],
+            "list": lambda *values: list(values),
+            "key": lambda *values: values,
+            "time": lambda ms: EPOCH + ms * MILLISECOND,
+            "bytes": bytes.fromhex,
+            "missing": lambda: None,
+            "add": lambda a, b: a + b,
+            "let": variables.__setitem__,
+            "var": variables.__getitem__,
+            "same": lambda a, b: a is b,
+            "field": lambda o, name: o[name] if isinstance(o, (dict, list)) else getattr(o, name),
+            "assign": assign,
+            "push": list.append,
+            "get": lambda table, key: source(table).get(key),
+            "has": lambda table, key: key in source(table),
+            "set": set_row,
+            "delete": delete,
+            "clear": lambda table: source(table).clear(),
+            "size": lambda table: len(source(table)),
+            "search": lambda name, values, bounds: source(name).range(*values, **bounds),
+            "first_of": lambda name, *values: source(name).first(*values),
+            "count_of": lambda name, *values: source(name).count(*values),
+            "first": lambda found: found.first(),
+            "count": len,
+            "keys": lambda found: list(found.keys()),
+            "rows": list,
+            "page": lambda found, limit, cursor: found.keys().page(limit, cursor),
+        }
+
+    def evaluate(self, expression):
+        if isinstance(expression, dict):
+            return {name: self.evaluate(item) for name, item in expression.items()}
+        if not isinstance(expression, list):
+            return expression
+        name, *operands = expression
+        if name in self._functions:
+            return self._functions[name](*map(self.evaluate, operands))
+        return getattr(self, f"_{name}")(*operands)
+
+    # These evaluate their operands by themselves.
+
+    def _each(self, search, key_name, row_name, body):
+        items = self.evaluate(search).items()
+        rounds_n = 0
+        for key, row in itertools.islice(items, ROUNDS_MAX):
+            self._variables.update({key_name: key, row_name: row})
+            self.evaluate(body)
+            rounds_n += 1
+        return rounds_n
+
+    def _repeat(self, low, high, name, body):
+        for self._variables[name] in range(low, high):
+            self.evaluate(body)
+
+    def _when(self, a, b, body):
+        return self.evaluate(body) if self.evaluate(a) == self.evaluate(b) else None
+
+    def _attempt(self, body):
+        try:
+            return {"value": self.evaluate(body)}
+        except Exception as error:
+            return {"error": str(error)}
+
+
+# ---- requests ----
+
+
+class Driver:
+    handle = None
+
+    def sandbox(self, service):
+        self.service = make_service(service)
+        deploy = self.handle.upgrade if self.handle else zmqnet.testing.Sandbox
+        self.handle = deploy(self.service)
+
+    def open(self, service, options):
+        self.service = make_service(service)
+        self.handle = zmqnet.open(self.service, **options)
+
+    def close(self):
+        self.handle.close()
+
+    def command(self, program, options):
+        return self._call(self.service.command, program, options)
+
+    def query(self, program, options):
+        return self._call(self.service.query, program, options)
+
+    def _call(self, method, program, options):
+        handle = self.handle.using(**options) if options else self.handle
+        return json.loads(handle.call(method, json.dumps(program)))
+
+
+def main():
+    driver = Driver()
+    for line in sys.stdin:
+        members = json.loads(line)
+        try:
+            reply = {"value": getattr(driver, members.pop("request"))(**members)}
+        except Exception as error:
+            code = error.code if isinstance(error, zmqnet.Refused) else None
+            reply = {"error": {"kind": type(error).__name__, "code": code, "text": str(error)}}
+        print(json.dumps(reply), flush=True)
+
+
+main()

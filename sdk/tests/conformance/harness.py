@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: MIT
+"""Starts the drivers and talks to them. README.md describes the requests and the instructions."""
+
+import functools
+import json
+import os
+import pathlib
+import shutil
+import sys
+
+from support import built, nodejs, python
+from support.wait import wait_until
+
+from . import mutant
+
+LANGUAGES = ("python", "node")
+HERE = pathlib.Path(__file__).parent
+
+
+class CallError(Exception):
+    """A request has raised an exception in the driver. `kind` is the name of its class."""
+
+    def __init__(self, kind, code, text):
+        super().__init__(f"{kind}: {text}")
+        self.kind, self.code, self.text = kind, code, text
+
+
+class Instructions:
+    """`op.get("jobs", 1)` builds the instruction ["get", "jobs", 1]."""
+
+    def __getattr__(self, name):
+        return lambda *operands: [name, *operands]
+
+    def search(self, source, *values, **bounds):
+        """`bounds` may contain gt, ge, lt, le and reverse."""
+        return ["search", source, ["list", *values], bounds]
+
+
+op = Instructions()
+
+
+@functools.cache
+def _launcher(language):
+    """The command and the environment of a driver. The mutant, if any, is planted in a copy."""
+    if language == "node":
+        mutant.plant_chosen("sdk/node", built.package_node())
+        return ["node", nodejs.tree() / "sdk/tests/conformance/drivers/driver.mjs"], {}
+    environment = python.ENVIRONMENT
+    if mutant.VARIABLE in os.environ:
+        copy = nodejs.tree() / "mutated"
+        shutil.copytree(python.PACKAGE / "zmqnet", copy / "zmqnet")
+        mutant.plant_chosen("sdk/python", copy)
+        environment = environment | {"PYTHONPATH": str(copy)}
+    return [sys.executable, HERE / "drivers/driver.py"], environment
+
+
+class Driver:
+    """A process that runs one service, in a sandbox or as a replica."""
+
+    def __init__(self, mesh, language, **environment):
+        self.language = language
+        argv, inherited = _launcher(language)
+        self.proc = mesh.spawn(*argv, extra_env=inherited | environment)
+        self._replies_n = 0
+
+    def send(self, request, **members):
+        """Does not wait. The driver answers its requests in order."""
+        self.proc.write(json.dumps({"request": request, **members}) + "\n")
+
+    def has_reply(self):
+        return len(self.proc.out.all()) > self._replies_n
+
+    def receive(self, seconds=60):
+        """Returns the result of the oldest unanswered request, or raises CallError."""
+        wait_until(lambda: self.has_reply() or self.proc.code is not None, seconds, "a reply")
+        if not self.has_reply():
+            self.proc.wait()  # for the last lines
+        assert self.has_reply(), f"the driver has exited:\n{self.proc.err.text()}"
+        reply = json.loads(self.proc.out.all()[self._replies_n])
+        self._replies_n += 1
+        if "error" in reply:
+            raise CallError(**reply["error"])
+        return reply["value"]
+
+    def ask(self, request, **members):
+        self.send(request, **members)
+        return self.receive()
+
+    def sandbox(self, service):
+        """Creates the sandbox. If there is one already, upgrades it to this service."""
+        self.ask("sandbox", service=service)
+        return self
+
+    def open(self, service, **options):
+        """The options have the names and units that they have in Python."""
+        self.ask("open", service=service, options=options)
+        return self
+
+    def close(self):
+        self.ask("close")
+
+    def command(self, *program, **options):
+        """Runs the instructions as one command. Returns the result of the last instruction."""
+        return self.ask("command", program=op.do(*program), options=options)
+
+    def query(self, *program, **options):
+        return self.ask("query", program=op.do(*program), options=options)
