@@ -56,6 +56,8 @@
     /* locks.c */                                                                                  \
     X(set_lock, setLock)   /* fd, byte, kind */                                                    \
     X(is_locked, isLocked) /* fd, byte */                                                          \
+    /* reachable.c */                                                                              \
+    X(keep_reachable, keepReachable) /* array, gc, anything that must stay alive */                \
     /* jobs.c */                                                                                   \
     X(reload, reload)                          /* handle, call, options, peer */                   \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \

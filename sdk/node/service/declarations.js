@@ -51,8 +51,6 @@ export class TableType {
     renames = new Map();
     /* The stored names of the fields that have `defaults`. */
     declared = new Set();
-    /* The IndexTypes that this release declares. */
-    indexes = [];
 
     constructor(name, storedName, { schema, defaults = {}, storedAs = {} } = {}) {
         Object.assign(this, { name, storedName, schema, prefix: tablePrefix(storedName) });
@@ -75,7 +73,6 @@ export class TableType {
 export class IndexType {
     constructor(name, table, { fields, unique = false }) {
         Object.assign(this, { name, table });
-        table.indexes.push(this);
         /* With the names in the program. `parts` has the stored names. */
         this.paths = fields.map((field) => field.replace(/^-/, "").split("."));
         this.parts = this.paths.map(([first, ...rest], i) => {

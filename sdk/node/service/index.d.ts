@@ -300,23 +300,20 @@ export type KeyPart = string | number | bigint | boolean | Date | Buffer | null;
 /** The key of a row: one part, or an array of parts. */
 export type Key = KeyPart | readonly KeyPart[];
 
-/** Bounds for one part of a key. Any bound excludes the rows in which that part is null. */
-export interface Bounds<T> {
-    gt?: NonNullable<T>;
-    gte?: NonNullable<T>;
-    lt?: NonNullable<T>;
-    lte?: NonNullable<T>;
-    /** Start with the last row. */
-    reverse?: boolean;
-}
-
-/** The values of the first parts of a key, optionally followed by {@link Bounds} for the next part.
- * Do not negate the value of a descending part. */
+/** The values of one or more of the first parts of a key. Do not negate the value of a descending
+ * part. */
 export type Search<Parts> = Parts extends readonly [infer First, ...infer Rest]
-    ? [] | [Bounds<First>] | [Exclude<First, undefined>, ...Search<Rest>]
-    : [] | [{ reverse?: boolean }];
+    ? [Exclude<First, undefined>] | [Exclude<First, undefined>, ...Search<Rest>]
+    : never;
 
-/** Rows, keys or entries in sorted order. They are read only as you iterate. */
+/** The type of a bound for the part of a key that follows the `Values`. */
+export type Bound<Parts, Values extends readonly unknown[]> = Parts extends readonly unknown[]
+    ? NonNullable<Parts[Values["length"]]>
+    : never;
+
+/** Rows, keys or entries in sorted order. They are read only as you iterate. A loop visits the rows
+ * that were selected when it began, except for those that it has since deleted or moved out of the
+ * range. */
 export interface View<T> extends Iterable<T> {
     /** The number of items. Counting does not read the items. */
     readonly size: number;
@@ -326,8 +323,22 @@ export interface View<T> extends Iterable<T> {
     page(limit: number, cursor?: string | null): { items: T[]; cursor: string | null };
 }
 
-/** The rows that `range()` has selected. */
-export interface Range<K, Row> extends View<Row> {
+/** The rows that `range()` or `all()` has selected. The bounds apply to the next part of the key,
+ * and exclude the rows in which that part is null. Each method returns a new range.
+ *
+ * A bound throws a TypeError if it is null or undefined. Reading the range throws a TypeError if a
+ * stored value has another type than the bound, such as a number and a Date. */
+export interface Range<K, Row, B = never> extends View<Row> {
+    /** Only the rows with a greater value. */
+    gt(bound: B): Range<K, Row, B>;
+    /** Only the rows with a greater or equal value. */
+    gte(bound: B): Range<K, Row, B>;
+    /** Only the rows with a lesser value. */
+    lt(bound: B): Range<K, Row, B>;
+    /** Only the rows with a lesser or equal value. */
+    lte(bound: B): Range<K, Row, B>;
+    /** The same rows in the opposite order. */
+    reverse(): Range<K, Row, B>;
     /** The keys under which these rows are stored in their table. */
     keys(): View<K>;
     entries(): View<[K, Row]>;
@@ -335,12 +346,16 @@ export interface Range<K, Row> extends View<Row> {
 
 /** What a table and an index have in common. */
 export interface Sorted<K, Row, Parts> {
-    /** Selects rows, as in `jobs.range({ gte: 100 })` or `byUrgency.range("ready", { gt: 5 })`. */
-    range(...search: Search<Parts>): Range<K, Row>;
-    /** Returns the first row that `range()` would select. */
-    first(...search: Search<Parts>): Row | undefined;
+    /** Selects all rows, as in `jobs.all().gte(100)`. */
+    all(): Range<K, Row, Bound<Parts, []>>;
+    /** Selects the rows whose key starts with these values, as in `byUrgency.range("ready").gt(5)`.
+     * Throws a TypeError if there is no value, or if one is not a {@link KeyPart}. */
+    range<Values extends Search<Parts>>(...values: Values): Range<K, Row, Bound<Parts, Values>>;
+    /** Returns the first row that `range()` would select. In a unique index, it throws a TypeError
+     * for null, because null does not identify a row. */
+    first(...values: Search<Parts>): Row | undefined;
     /** Counts the rows that `range()` would select, without reading them. */
-    count(...search: Search<Parts>): number;
+    count(...values: Search<Parts>): number;
 }
 
 /** A {@link Table} in a query. */

@@ -24,6 +24,8 @@
  *     declarations  table() and index()
  *     tables        tables, indexes and ranges, as a call sees them
  *     rows          the rows that a call has used, and their changes
+ *     journal       the writes before the commit, and scans that do not see them
+ *     reachable     which rows a command can still change
  *
  *     work          the stored timers and tasks
  *     catalog       the stored schema, and the entries of stored indexes

@@ -24,8 +24,8 @@ export const KEY_BYTES_MAX = 4096; // ZMQNET_RECORD_KEY_MAX
 export const VALUE_BYTES_MAX = 1 << 20; // ZMQNET_RECORD_VALUE_MAX
 
 /* The first byte of each part of a key. */
-const [NULL, FALSE, TRUE, NEGATIVE, ZERO, POSITIVE, BYTES, STRING, INSTANT] =
-    "\x01\x02\x03\x04\x05\x06\x07\x08\x09";
+const [NULL, FALSE, TRUE, NEGATIVE, ZERO, POSITIVE, BYTES, STRING, INSTANT, LOCAL_TIME] =
+    "\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a";
 const EXPONENT_BIAS = 0x8000;
 const INFINITE = "\xff\xff\0";
 
@@ -98,6 +98,25 @@ function encodeAscending(value) {
         return INSTANT + encodeNumber(BigInt(value.getTime()) * 1000n);
     if (Buffer.isBuffer(value)) return BYTES + encodeBytes(value.toString("latin1"));
     throw new Mismatch(`is ${describe(value)}, which has no sort order`);
+}
+
+/* Values of different kinds sort by their kind, which says nothing about their meaning. Each kind
+ * has a name, and the lowest and the highest first byte of its key parts. */
+const KINDS = [
+    ["a boolean", FALSE, TRUE],
+    ["a number", NEGATIVE, POSITIVE],
+    ["a Buffer", BYTES, BYTES],
+    ["a string", STRING, STRING],
+    ["a Date", INSTANT, INSTANT],
+    ["a time without a zone", LOCAL_TIME, LOCAL_TIME],
+];
+
+/* For an encoded part that is not null: the name of its kind, and the range of all such parts. */
+export function kindOf(part, isDescending = false) {
+    const first = isDescending ? invert(part[0]) : part[0];
+    const [name, lowest, highest] = KINDS.find(([, , highest]) => first <= highest);
+    const [low, last] = isDescending ? invert(highest + lowest) : lowest + highest;
+    return { name, low, high: endOf(last) };
 }
 
 /* Encodes one part of a key, so that the bytes sort as the values do. No encoding is a prefix of

@@ -2,19 +2,26 @@
 /*
  * The rows of one table that a call has used.
  *
- * A row is decoded when the call first uses it. A command keeps the decoded objects until it ends.
- * It then encodes them again, and writes those that have changed. No object outlives its call, so a
- * failed command and a query cannot leave anything behind.
+ * A row is decoded when the call first uses it. A command keeps the decoded objects, because it may
+ * change them in place. At its end it encodes them again, and writes those that have changed. No
+ * object outlives its call, so a failed command and a query cannot leave anything behind.
+ *
+ * Only the commit encodes, checks and writes rows. Before that, a search updates only the keys that
+ * it is about to read (see sync()). So a read cannot change what the command commits.
  */
 import { types } from "node:util";
 import { splitRow } from "./catalog.js";
+import { Journal } from "./journal.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart } from "./layout.js";
+import { budgetBytes, keepReachable } from "./reachable.js";
+import { BINARY, REVERSE } from "./store.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
 import { writeStored } from "./values.js";
 
 export const MISSING = Symbol("there is no such row");
 const UNREAD = Symbol("the row has not been decoded yet");
-const POLLED_MAX = 32; // see #observe()
+const POLLED_MAX = 32; // see #poll()
+const ROW_OVERHEAD_BYTES = 400; // roughly the objects of a small row
 
 /* This release cannot serve the call yet. A retry, or another replica, will. */
 export class NotYet extends Error {}
@@ -42,16 +49,21 @@ export const encodeKey = (key, tableName) =>
 /* A key of a table, during one call. */
 class Row {
     keyText = ""; // its JSON
-    stored; // the JSON of the row in the store, if it is there
+    stored; // the JSON that the row had when the call began, if it existed
     value = MISSING;
-    isReplaced = false; // `value` was assigned since the last write
+    isReplaced = false; // the command has set or deleted the row
+    wasDeleted = false; // at any time during the command
     extras; // the fields of the replaced row that this release does not know
+    isListed = false; // the store has the key now
+    moved; // for each StoredIndex in which sync() has moved the row: its entry now, if it has one
+    notify; // what its setters call; see #poll()
 
     constructor(key, record) {
         this.key = key; // without the prefix of the table
         if (record === undefined) return;
         [this.keyText, this.stored] = splitRow(record);
         this.value = UNREAD;
+        this.isListed = true;
     }
 }
 
@@ -65,6 +77,7 @@ function rename(row, renames) {
 
 function valueAt(row, path) {
     const value = path.reduce((object, name) => object?.[name], row);
+    if (Buffer.isBuffer(value)) return value.toString("latin1");
     return types.isDate(value) ? value.getTime() : value;
 }
 
@@ -89,11 +102,16 @@ function observePath(object, [name, ...rest], notify) {
 
 export class Rows {
     #isWritable;
-    #rows = new Map(); // a query keeps none, so its scans need little memory
-    #dirty = new Set(); // those that are known to differ from the store
-    /* For each IndexType: the rows that may change without notice, with their last values. */
-    #polled;
-    #notifiers = new Map(); // by row
+    #rows = new Map(); // by key. A query keeps none, so its scans need little memory
+    #journal;
+    #unlisted = new Set(); // the keys of the rows that were set or deleted since the last sync()
+    /* For each IndexType that the command has searched: `dirty`, the keys of the rows that may have
+     * moved since, and `polled`, the last indexed values of the rows that may move unnoticed. */
+    #searched = new Map();
+    #bytesUntilRelease = budgetBytes(false);
+    /* Counts the calls of sync() and #release() that have not returned. One of them can end in a
+     * stack overflow, which the command may catch. */
+    #unfinishedN = 0;
     #defaults;
 
     /* `type` is a TableType. */
@@ -101,7 +119,7 @@ export class Rows {
         this.type = type;
         this.call = call;
         this.#isWritable = isWritable;
-        if (isWritable) this.#polled = new Map(type.indexes.map((index) => [index, new Map()]));
+        if (isWritable) this.#journal = new Journal(call.store);
         this.#defaults = call.catalog.rowDefaults.get(type.storedName);
     }
 
@@ -116,7 +134,11 @@ export class Rows {
         let row = this.#rows.get(key);
         if (row) return row;
         row = new Row(key, record ?? store.get(this.type.prefix + key));
-        if (this.#isWritable) this.#rows.set(key, row);
+        if (!this.#isWritable) return row;
+        this.#bytesUntilRelease -=
+            ROW_OVERHEAD_BYTES + 2 * (key.length + (row.stored?.length ?? 0));
+        if (this.#bytesUntilRelease < 0) this.#release();
+        this.#rows.set(key, row);
         return row;
     }
 
@@ -124,8 +146,9 @@ export class Rows {
         if (row.value !== UNREAD) return row.value;
         row.value = this.#decode(row.stored);
         if (this.#isWritable) {
-            this.call.decoded.add(row.value);
-            this.#poll(row);
+            if (typeof row.value === "object" && row.value !== null)
+                this.call.decoded.add(row.value);
+            for (const [index, { polled }] of this.#searched) remember(row, index, polled);
         }
         return row.value;
     }
@@ -143,13 +166,20 @@ export class Rows {
             throw new TypeError(
                 `${this.type.name} is read-only here. Only a command can change it`,
             );
+        if (value !== MISSING) at(this.nameOf(row), () => checkKeySize(this.type.prefix + row.key));
         // An object that was read from a row has its own unknown fields.
         const inherits =
             row.value !== MISSING && isPlainObject(value) && !this.call.decoded.has(value);
         row.extras = inherits ? { ...row.extras, ...this.#unknownFieldsOf(row) } : undefined;
         row.value = value;
         row.isReplaced = true;
-        this.#dirty.add(row);
+        row.wasDeleted ||= value === MISSING;
+        this.#unlisted.add(row.key);
+        markDirty(this.#searched, row.key);
+    }
+
+    nameOf(row) {
+        return `${this.type.name}[${row.keyText.slice(0, 100)}]`;
     }
 
     /* Those that another release has declared, and those that our schema would drop. */
@@ -184,128 +214,219 @@ export class Rows {
         return rename(row, this.type.renames);
     }
 
-    /* ---- noticing changes in place ---- */
+    /* The value with its stored names, and with the fields that it has inherited. */
+    #storedForm({ value, extras }) {
+        const inherited = Object.entries(extras ?? {}).filter(([n]) => !Object.hasOwn(value, n));
+        const whole = inherited.length > 0 ? { ...value, ...Object.fromEntries(inherited) } : value;
+        return rename(whole, this.type.renames);
+    }
 
-    #poll(row) {
-        for (const [{ paths }, polled] of this.#polled)
-            polled.set(
-                row,
-                paths.map((path) => valueAt(row.value, path)),
-            );
+    /* ---- searching ---- */
+
+    /* Yields the key in the store and the Row, for each row that is in the range at the first step.
+     * It skips the rows that the command has since deleted, or moved out of the range. `index` is
+     * an IndexType, or undefined for the table itself. Call sync() first. */
+    *scan(index, low, high, isReverse) {
+        const mode = (isReverse ? REVERSE : 0) | (index ? BINARY : 0);
+        const prefixLength = this.type.prefix.length;
+        for (const [key, record] of (this.#journal ?? this.call.store).scan(low, high, mode)) {
+            const row = index ? this.at(record) : this.at(key.slice(prefixLength), record);
+            if (row.value === MISSING) continue;
+            if (index && row.value !== UNREAD) {
+                const entry = this.#currentEntry(row, this.#storedIndex(index));
+                if (entry === undefined || entry < low || entry >= high) continue;
+            }
+            yield [key, row];
+        }
+    }
+
+    /* Updates the keys of the table, or those of an IndexType, to match the command's changes. */
+    sync(index) {
+        if (!this.#isWritable) return;
+        this.#unfinishedN++;
+        if (index) this.#syncIndex(index);
+        else this.#syncTable();
+        this.#unfinishedN--;
+    }
+
+    #syncTable() {
+        for (const key of this.#unlisted) {
+            const row = this.#rows.get(key);
+            if (row.isListed === (row.value !== MISSING)) continue;
+            // Nobody reads these values, because `#rows` has the row.
+            if (row.isListed) this.#journal.delete(this.type.prefix + key, "");
+            else this.#journal.insert(this.type.prefix + key, "");
+            row.isListed = !row.isListed;
+        }
+        this.#unlisted.clear();
+    }
+
+    #syncIndex(index) {
+        if (!this.#searched.has(index))
+            this.#searched.set(index, { dirty: new Set(this.#rows.keys()), polled: new Map() });
+        const { dirty, polled } = this.#searched.get(index);
+        const stored = this.#storedIndex(index);
+        this.#poll(index, dirty, polled);
+        for (const key of dirty) {
+            const row = this.#rows.get(key);
+            if (!row || row.value === UNREAD) continue;
+            remember(row, index, polled);
+            const before = row.moved?.has(stored)
+                ? row.moved.get(stored)
+                : entryIfAny(stored, parseIfAny(row.stored), key);
+            const after = this.#currentEntry(row, stored);
+            if (before === after) continue;
+            if (before) this.#journal.delete(before, key);
+            if (after) this.#journal.insert(after, key);
+            (row.moved ??= new Map()).set(stored, after);
+        }
+        dirty.clear();
     }
 
     /* A command must find its own changes through an index. So each search compares the indexed
      * fields of the rows that the command has used. To keep a loop from taking quadratic time, the
      * older rows get setters instead, if they have those fields. The commit depends on neither. */
-    #observe(index) {
-        const [{ paths }, polled] = [index, this.#polled.get(index)];
+    #poll({ paths }, dirty, polled) {
         let excess = polled.size - POLLED_MAX;
-        for (const [row, values] of polled) {
+        for (const [key, values] of polled) {
+            const row = this.#rows.get(key);
             if (row.value === MISSING) {
-                polled.delete(row);
+                polled.delete(key);
             } else if (paths.some((path, i) => !Object.is(valueAt(row.value, path), values[i]))) {
-                this.#dirty.add(row);
+                dirty.add(key);
             } else if (excess-- > 0) {
-                if (!this.#notifiers.has(row)) this.#notifiers.set(row, () => this.#dirty.add(row));
-                const notify = this.#notifiers.get(row);
-                if (paths.every((path) => observePath(row.value, path, notify))) polled.delete(row);
+                const notify = (row.notify ??= markDirty.bind(undefined, this.#searched, key));
+                if (paths.every((path) => observePath(row.value, path, notify))) polled.delete(key);
             }
+        }
+    }
+
+    #storedIndex(index) {
+        return this.call.catalog.indexes.get(index.identity);
+    }
+
+    #currentEntry(row, stored) {
+        return row.value === MISSING
+            ? undefined
+            : entryIfAny(stored, this.#storedForm(row), row.key);
+    }
+
+    /* ---- forgetting ---- */
+
+    /* Forgets the unchanged rows to which the command no longer refers, because a scan would
+     * otherwise keep the whole table in memory. Such a row is decoded again if it is used again. */
+    #release() {
+        this.#unfinishedN++;
+        const rows = this.#takeUnchanged();
+        const keys = rows.map(({ key }) => key);
+        if (rows.length > 0) keepReachable(rows);
+        for (const row of rows) this.#rows.set(row.key, row);
+        for (const key of keys.filter((key) => !this.#rows.has(key)))
+            for (const { dirty, polled } of this.#searched.values()) {
+                dirty.delete(key);
+                polled.delete(key);
+            }
+        this.#bytesUntilRelease = budgetBytes(true);
+        this.#unfinishedN--;
+    }
+
+    #takeUnchanged() {
+        const rows = [...this.#rows.values()].filter((row) => this.#isUnchanged(row));
+        for (const { key } of rows) this.#rows.delete(key);
+        return rows;
+    }
+
+    #isUnchanged(row) {
+        if (row.isReplaced || row.moved) return false;
+        try {
+            return this.#textOf(row) === row.stored;
+        } catch (error) {
+            if (error instanceof Mismatch) return false; // the command may still correct the row
+            throw error;
         }
     }
 
     /* ---- writing ---- */
 
-    /* Brings the store up to date, so that a scan or a count sees the command's changes.
-     * `index` is the IndexType that is about to be searched, if any. */
-    flush(index) {
-        if (index && this.#isWritable) this.#observe(index);
-        for (const row of this.#dirty) {
-            this.#write(row);
-            this.#dirty.delete(row);
-            if (row.value !== MISSING) this.#poll(row);
-        }
-    }
-
-    /* Whether the command has changed a row so that it no longer has this entry of an index. */
-    hasMoved(key, entry) {
-        const row = this.#rows.get(key);
-        if (!row) return false;
-        this.#write(row);
-        if (row.value !== MISSING && row.value !== UNREAD) this.#poll(row);
-        return this.call.store.count(entry, `${entry}\0`) === 0;
-    }
-
     commit() {
-        for (const row of this.#rows.values()) this.#write(row);
+        if (this.#unfinishedN > 0)
+            throw new Error(`it has caught an error that left ${this.type.name} inconsistent`);
+        for (const row of this.#rows.values())
+            if (row.value !== UNREAD) at(this.nameOf(row), () => this.#write(row));
     }
 
     #write(row) {
-        if (row.value === UNREAD || (row.value === MISSING && row.stored === undefined)) return;
         const { store } = this.call;
-        const key = this.type.prefix + row.key;
-        at(`${this.type.name}[${row.keyText.slice(0, 100)}]`, () => {
-            const text = row.value === MISSING ? undefined : this.#changedText(row);
-            if (text === row.stored) return;
+        const { prefix, schema } = this.type;
+        const text = this.#textOf(row);
+        if (text === undefined) {
+            if (row.isListed) store.delete(prefix + row.key);
+        } else if (text !== row.stored || row.wasDeleted) {
+            if (schema && text !== row.stored) validate(schema, this.#withoutUndeclared(row.value));
             const record = `${row.keyText}\n${text}`;
             checkValueSize(record);
-            checkKeySize(key);
-            this.#updateIndexes(row, text);
-            if (text === undefined) store.delete(key);
-            else store.put(key, record);
-            row.stored = text;
-            row.isReplaced = false;
-        });
+            store.put(prefix + row.key, record);
+        }
+        if (text !== row.stored || row.moved) this.#updateIndexes(row, text);
     }
 
     /* Returns the stored text if the row has not changed. The comparison is with the original as
      * this release would encode it. Otherwise, merely reading an old row would rewrite it, or would
      * fail because of a stricter schema. */
-    #changedText({ value, extras, stored, isReplaced }) {
-        const { renames, schema } = this.type;
+    #textOf(row) {
+        const { value, stored, isReplaced } = row;
+        if (value === UNREAD) return stored;
+        if (value === MISSING) return undefined;
         if (value === undefined) throw new Mismatch("is undefined. To remove a row, use delete()");
-        let text = writeStored(value); // which also refuses what the copies below would hide
-        const inherited = Object.entries(extras ?? {}).filter(([n]) => !Object.hasOwn(value, n));
-        if (inherited.length > 0 || renames.size > 0) {
-            const whole =
-                inherited.length > 0 ? { ...value, ...Object.fromEntries(inherited) } : value;
-            text = writeStored(rename(whole, renames));
-        }
-        if (text === stored) return stored;
-        if (!isReplaced && text === writeStored(rename(this.#decode(stored), renames)))
-            return stored;
-        if (schema) validate(schema, this.#withoutUndeclared(value));
-        return text;
+        let text = writeStored(value); // which also refuses what a copy would hide
+        const form = this.#storedForm(row);
+        if (form !== value) text = writeStored(form);
+        if (text === stored || isReplaced) return text;
+        const original = writeStored(rename(this.#decode(stored), this.type.renames));
+        return text === original ? stored : text;
     }
 
-    /* The command may catch an error and continue, so all checks come before all writes. */
     #updateIndexes(row, text) {
         const { store, catalog, uniqueChecks } = this.call;
         const indexes = catalog.indexesOf.get(this.type.storedName);
         if (!indexes) return;
-        const [before, after] = [row.stored, text].map((t) =>
-            t === undefined ? MISSING : readStored(t),
-        );
-        const changes = indexes.map((index) => {
+        const [before, after] = [row.stored, text].map(parseIfAny);
+        for (const index of indexes) {
+            const original = entryIfAny(index, before, row.key);
             const values = after === MISSING ? undefined : index.valuesOf(after);
             const newKey = values && index.keyOf(values);
             if (newKey) index.checkSize(newKey, row.key);
-            return { index, values, newKey, oldKey: entryIfAny(index, before) };
-        });
-        for (const { index, values, newKey, oldKey } of changes) {
-            if (oldKey === newKey) continue;
-            if (oldKey) store.delete(oldKey + row.key);
-            if (newKey) store.put(newKey + row.key, row.key, "latin1");
-            if (newKey && index.mustBeUnique(values)) uniqueChecks.set(newKey, { index, values });
+            const entry = newKey && newKey + row.key;
+            if (entry && entry !== original && index.mustBeUnique(values))
+                uniqueChecks.set(newKey, { index, values });
+
+            const present = row.moved?.has(index) ? row.moved.get(index) : original;
+            if (present === entry) continue;
+            if (present) store.delete(present);
+            if (entry) store.put(entry, row.key, "latin1");
         }
     }
 }
 
-/* While an index is being built, a row may have a value that it cannot contain, such as NaN. */
-function entryIfAny(index, row) {
+const parseIfAny = (text) => (text === undefined ? MISSING : readStored(text));
+
+function markDirty(searched, key) {
+    for (const { dirty } of searched.values()) dirty.add(key);
+}
+
+function remember(row, { paths }, polled) {
+    if (row.value === MISSING) return;
+    const values = paths.map((path) => valueAt(row.value, path));
+    polled.set(row.key, values);
+}
+
+/* The entry of a row in a StoredIndex. A row has none if the index cannot contain one of its
+ * values, such as NaN. That is possible before the commit, and while the index is being built. */
+function entryIfAny(index, row, rowKey) {
     if (row === MISSING) return undefined;
     try {
-        const key = index.keyOf(index.valuesOf(row));
-        return key.length > KEY_BYTES_MAX ? undefined : key;
+        const entry = index.keyOf(index.valuesOf(row)) + rowKey;
+        return entry.length > KEY_BYTES_MAX ? undefined : entry;
     } catch (error) {
         if (error instanceof Mismatch) return undefined;
         throw error;

@@ -34,7 +34,7 @@ export class Call {
     /* Of the timers and tasks that it has added. */
     firstDueUs = Infinity;
     /* The objects that were read as rows. */
-    decoded = new Set();
+    decoded = new WeakSet();
     /* Checked at the commit, so that a command can swap the values of two rows. */
     uniqueChecks = new Map();
     #isWritable;

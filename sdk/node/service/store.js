@@ -91,7 +91,7 @@ function rank(keys, key) {
 }
 
 /* A sorted list in chunks. With a single array, inserting a million keys would take minutes. */
-class SortedKeys {
+export class SortedKeys {
     #chunks = [[]]; // only the first one may be empty
     #lows = [""]; // the lower bound of each chunk
 

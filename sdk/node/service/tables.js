@@ -1,38 +1,99 @@
 // SPDX-License-Identifier: MIT
-/* Tables, their indexes, and ranges of both, as a call sees them. */
+/*
+ * Tables, their indexes, and ranges of both, as a call sees them.
+ *
+ * The arguments of a search often come from a request, and nothing checks their types. So every
+ * argument is a value of a key, and the program's text alone decides everything else: bounds and
+ * the direction are methods, and only all() selects all rows.
+ */
 import { Refused } from "../errors.js";
-import { encodePart, endOf } from "./layout.js";
+import { encodePart, endOf, kindOf } from "./layout.js";
 import { MISSING, NotYet } from "./rows.js";
-import { BINARY, REVERSE } from "./store.js";
-import { at, isPlainObject, readStored } from "./values.js";
+import { Mismatch, at, describe, isPlainObject, readStored } from "./values.js";
 
 const BAD_CURSOR = 400;
-/* For each bound: whether it is a lower one, and whether it includes its value. */
-const BOUNDS = { gt: [true, false], gte: [true, true], lt: [false, false], lte: [false, true] };
 
 const max = (a, b) => (a > b ? a : b);
 const min = (a, b) => (a < b ? a : b);
 
-/* A span is the keys from `low` up to `high`, in the table or index with the prefix `base`. Each
- * row appears once, even if the loop changes it so that it moves ahead. */
-function* scan({ rows, index, base, low, high, reverse }) {
-    const isIndex = index !== undefined;
-    const seen = new Set();
-    rows.flush(index);
-    const mode = (reverse ? REVERSE : 0) | (isIndex ? BINARY : 0);
-    for (const [key, record] of rows.call.store.scan(low, high, mode)) {
-        if (isIndex && (seen.has(record) || rows.hasMoved(record, key))) continue;
-        if (isIndex) seen.add(record);
-        const row = isIndex ? rows.at(record) : rows.at(key.slice(base.length), record);
-        if (row.value !== MISSING) yield [key, row];
-    }
+/*
+ * A span is a plain object that describes a range of keys:
+ *
+ *     rows, index  the Rows, and the IndexType unless the table itself is searched
+ *     base         the prefix of that table or index
+ *     start        `base`, followed by the values of the search
+ *     valuesN      the number of those values
+ *     low, high    the keys from `low` up to `high` are selected
+ *     kind         what kindOf() returns for the bounds, if there are any
+ *     isReverse
+ */
+
+const typeOf = ({ rows, index }) => index ?? rows.type;
+const isNextDescending = ({ index, valuesN }) => Boolean(index?.parts[valuesN].descending);
+
+function checkPartsN({ index }, partsN) {
+    if (index && partsN > index.parts.length)
+        throw new TypeError(`the key of ${index.name} has only ${index.parts.length} parts`);
 }
 
+/* Excludes the keys on one side of `part`, which is an encoded value of the next part. */
+function cut(span, part, isLower, isInclusive) {
+    const key = span.start + part;
+    if (isLower !== isNextDescending(span))
+        return { ...span, low: max(span.low, isInclusive ? key : endOf(key)) };
+    return { ...span, high: min(span.high, isInclusive ? endOf(key) : key) };
+}
+
+const withoutNull = (span) => cut(span, encodePart(null, isNextDescending(span)), true, false);
+
+function bound(span, value, isLower, isInclusive) {
+    checkPartsN(span, span.valuesN + 1);
+    return at(`a bound in a search of ${typeOf(span).name}`, () => {
+        if (value === undefined || value === null)
+            throw new Mismatch(`is ${value}. To search without this bound, do not call its method`);
+        const part = encodePart(value, isNextDescending(span));
+        const kind = kindOf(part, isNextDescending(span));
+        if (span.kind && span.kind.name !== kind.name)
+            throw new Mismatch(`is ${kind.name}, but the other bound is ${span.kind.name}`);
+        return { ...cut(withoutNull(span), part, isLower, isInclusive), kind };
+    });
+}
+
+/* All numbers sort before all Dates, for example. So a bound of another kind than the stored values
+ * would select all rows or none. */
+function checkKind(span) {
+    const { rows, index, start, kind } = span;
+    const all = withoutNull({ ...span, low: `${start}\0`, high: endOf(start) });
+    const [below, above] = [
+        [all.low, start + kind.low],
+        [start + kind.high, all.high],
+    ];
+    const others = [below, above].find(([low, high]) => rows.call.store.count(low, high) > 0);
+    if (!others) return;
+    const [[key, row]] = rows.scan(index, ...others, false);
+    const { name } = kindOf(key.slice(start.length), isNextDescending(span));
+    throw new Mismatch(
+        `is ${kind.name}, but ${rows.nameOf(row)} has ${name} there. A bound and the stored ` +
+            "values must have the same type",
+    ).at(`a bound in a search of ${typeOf(span).name}`);
+}
+
+/* Prepares the store for reading the span, and returns the range of its keys. */
+function prepare(span) {
+    span.rows.sync(span.index);
+    if (span.kind) checkKind(span);
+    return [span.low, max(span.low, span.high)];
+}
+
+const scan = (span) => span.rows.scan(span.index, ...prepare(span), span.isReverse);
+
+/* A cursor comes from outside too. Whatever it contains, it can only make the span smaller. */
 function after(span, cursor) {
+    if (cursor === null || cursor === "") return span;
     if (typeof cursor !== "string" || !/^[\w-]*$/.test(cursor))
         throw new Refused(BAD_CURSOR, "this is not a cursor from page()");
     const key = span.base + Buffer.from(cursor, "base64url").toString("latin1");
-    if (span.reverse) return { ...span, high: min(span.high, key) };
+    if (span.isReverse) return { ...span, high: min(span.high, key) };
     return { ...span, low: max(span.low, `${key}\0`) };
 }
 
@@ -50,9 +111,7 @@ class View {
     }
 
     get size() {
-        const { rows, index, low, high } = this.#span;
-        rows.flush(index);
-        return rows.call.store.count(low, high);
+        return this.#span.rows.call.store.count(...prepare(this.#span));
     }
 
     first() {
@@ -62,10 +121,10 @@ class View {
 
     page(limit, cursor = null) {
         if (!Number.isInteger(limit) || limit < 1)
-            throw new RangeError(`the limit of a page must be at least 1, not ${limit}`);
+            throw new RangeError(`the limit of a page must be at least 1, not ${describe(limit)}`);
         const items = [];
         let last;
-        for (const [key, row] of scan(cursor ? after(this.#span, cursor) : this.#span)) {
+        for (const [key, row] of scan(after(this.#span, cursor))) {
             if (items.length === limit) {
                 const position = Buffer.from(last.slice(this.#span.base.length), "latin1");
                 return { items, cursor: position.toString("base64url") };
@@ -83,6 +142,26 @@ class Range extends View {
     constructor(span) {
         super(span, (row) => span.rows.valueOf(row));
         this.#span = span;
+    }
+
+    gt(value) {
+        return new Range(bound(this.#span, value, true, false));
+    }
+
+    gte(value) {
+        return new Range(bound(this.#span, value, true, true));
+    }
+
+    lt(value) {
+        return new Range(bound(this.#span, value, false, false));
+    }
+
+    lte(value) {
+        return new Range(bound(this.#span, value, false, true));
+    }
+
+    reverse() {
+        return new Range({ ...this.#span, isReverse: !this.#span.isReverse });
     }
 
     keys() {
@@ -105,43 +184,53 @@ class Sorted {
         this.#index = index;
     }
 
-    range(...search) {
-        const { reverse = false, ...bounds } = isPlainObject(search.at(-1)) ? search.pop() : {};
-        const given = Object.entries(bounds).filter(([, value]) => value !== undefined);
-        const { name, parts } = this.#index ?? this.#rows.type;
-        if (given.some(([bound]) => !Object.hasOwn(BOUNDS, bound)))
-            throw new TypeError("the options of a search are gt, gte, lt, lte and reverse");
-        if (parts && search.length + Math.sign(given.length) > parts.length)
-            throw new TypeError(`the key of ${name} has only ${parts.length} parts`);
-        const encode = (value, i) =>
-            at(`a value in a search of ${name}`, () => encodePart(value, parts?.[i].descending));
+    all() {
+        return this.#select([]);
+    }
 
+    range(...values) {
+        // An empty array from a request, spread into the arguments, must not select all rows.
+        if (values.length === 0)
+            throw new TypeError(
+                `a search of ${this.#name} needs a value. To select all rows, use all()`,
+            );
+        return this.#select(values);
+    }
+
+    first(...values) {
+        // Otherwise the token null would sign a caller in as any user who has no token.
+        if (this.#index?.declaration.unique && values.includes(null))
+            throw new TypeError(
+                `null does not identify a row of the unique index ${this.#name}, because any ` +
+                    "number of rows may have it. To select those rows, use range()",
+            );
+        return this.range(...values).first();
+    }
+
+    count(...values) {
+        return this.range(...values).size;
+    }
+
+    get #name() {
+        return (this.#index ?? this.#rows.type).name;
+    }
+
+    #select(values) {
+        const [rows, index] = [this.#rows, this.#index];
+        const encode = (value, i) => {
+            if (isPlainObject(value))
+                throw new Mismatch(
+                    "is an object. Bounds and the direction are methods of the range, as in " +
+                        "all().gte(5).reverse()",
+                );
+            return encodePart(value, index?.parts[i]?.descending);
+        };
+        const parts = at(`a value in a search of ${this.#name}`, () => values.map(encode));
+        checkPartsN({ index }, values.length);
         const base = this.#base();
-        const start = base + search.map(encode).join("");
-        let [low, high] = [start, endOf(start)];
-        for (const [bound, value] of given.length > 0 ? [["gt", null], ...given] : []) {
-            const [isLower, isInclusive] = BOUNDS[bound];
-            const before = start + encode(value, search.length);
-            if (isLower !== Boolean(parts?.[search.length].descending))
-                low = max(low, isInclusive ? before : endOf(before));
-            else high = min(high, isInclusive ? endOf(before) : before);
-        }
-        return new Range({
-            rows: this.#rows,
-            index: this.#index,
-            base,
-            low,
-            high: max(low, high),
-            reverse,
-        });
-    }
-
-    first(...search) {
-        return this.range(...search).first();
-    }
-
-    count(...search) {
-        return this.range(...search).size;
+        const start = base + parts.join("");
+        const [low, high] = [start, endOf(start)];
+        return new Range({ rows, index, base, start, valuesN: values.length, low, high });
     }
 
     #base() {
@@ -164,7 +253,7 @@ export class Table extends Sorted {
     }
 
     get size() {
-        return this.count();
+        return this.all().size;
     }
 
     get(key) {
@@ -193,15 +282,15 @@ export class Table extends Sorted {
     }
 
     keys() {
-        return this.range().keys();
+        return this.all().keys();
     }
 
     values() {
-        return this.range();
+        return this.all();
     }
 
     entries() {
-        return this.range().entries();
+        return this.all().entries();
     }
 
     [Symbol.iterator]() {

@@ -129,15 +129,23 @@ const Jobs = service({
             return this.lastId;
         },
         claim() {
-            const job = this.byUrgency.first("ready", { gte: 1, reverse: true });
+            const job = this.byUrgency.range("ready").gte(1).reverse().first();
             if (job) job.state = "done";
-            this.byOwner.count("ada", { lte: context().time });
+            this.byOwner.range("ada").lte(context().time);
             this.byOwner.count(null, null);
-            this.notes.range(1, { gt: "a" });
+            this.notes.range(1).gt("a");
             // @ts-expect-error: no such state
             this.byUrgency.first("redy");
             // @ts-expect-error: the bound has the wrong type
-            this.byUrgency.count("ready", { lt: "5" });
+            this.byUrgency.range("ready").lt("5");
+            // @ts-expect-error: a bound must not be missing
+            this.jobs.all().lt(job?.priority);
+            // @ts-expect-error: the key has no further part
+            this.jobs.range(1).lt(2);
+            // @ts-expect-error: only all() selects all rows
+            this.byUrgency.range();
+            // @ts-expect-error: bounds are methods
+            this.jobs.range({ gt: 1 });
             // @ts-expect-error: the key is a number
             this.jobs.get("1");
             return job?.priority;
@@ -148,7 +156,7 @@ const Jobs = service({
             // @ts-expect-error: a query changes nothing
             this.jobs.delete(1);
             // @ts-expect-error: nor through an index
-            this.byUrgency.first()!.priority++;
+            this.byUrgency.all().first()!.priority++;
             return this.byUrgency.range("ready").keys().page(10, cursor);
         },
     },

@@ -152,130 +152,76 @@ test("keys have the same bytes as in Python", async () => {
     const box = sandbox(withTable({}, (t) => ({ down: index(t, ["-key"]) })));
     command(box, (s) => [...sorted].reverse().forEach((key) => s.t.set(key, { key })));
     assert.deepEqual(
-        look(box, (s) => [[...s.t.keys()], [...s.down.range({ reverse: true }).keys()]]),
+        look(box, (s) => [[...s.t.keys()], [...s.down.all().reverse().keys()]]),
         [sorted, sorted],
     );
 });
 
-// Also inside the command that makes the changes, with enough rows that some get setters, and
-// after a refusal.
-test("tables and indexes agree with a model", () => {
-    let seed = 1;
-    const below = (n) => (seed = (seed * 48271) % 2147483647) % n;
-    const box = sandbox(
-        withTable({}, (t) => ({
-            urgent: index(t, ["state", "-priority"]),
-            owned: index(t, ["owner.name"]),
-        })),
-    );
-    function compare(s, model) {
-        const [state, gt, lte] = [["ready", "done"][below(2)], below(6) - 1, below(6) - 1];
-        const all = [...model].sort(([a, x], [b, y]) => y.priority - x.priority || a - b);
-        const wanted = all.filter(
-            ([, job]) => job.state === state && gt < job.priority && job.priority <= lte,
-        );
-        assert.deepEqual(
-            [...s.urgent.range(state, { gt, lte }).keys()],
-            wanted.map(([key]) => key),
-        );
-        assert.deepEqual(
-            structuredClone([
-                ...s.urgent.range(state, { gte: gt + 1, lt: lte + 1, reverse: true }).entries(),
-            ]),
-            wanted.reverse(),
-        );
-        assert.equal(
-            s.owned.count({ lt: "n" }),
-            all.filter(([, job]) => job.owner?.name < "n").length,
-        );
-        assert.equal(s.t.count({ gte: 40 }), all.filter(([key]) => key >= 40).length);
-    }
-    let model = new Map();
-    for (let round = 0; round < 40; round++) {
-        const changed = structuredClone(model),
-            refuses = below(5) === 0;
-        const change = (s) => {
-            for (let i = below(300); i >= 0; i--) {
-                const [key, kind, priority] = [below(120), below(7), below(4)];
-                for (const t of [s.t, changed]) {
-                    const job = t.get(key);
-                    if (kind === 0 || !job)
-                        t.set(key, { state: "ready", priority, ...(key % 4 && { owner: null }) });
-                    else if (kind === 1) t.delete(key);
-                    else if (kind === 2) job.state = "done";
-                    else if (kind === 3) job.priority = priority;
-                    else if (kind === 4) job.owner = { name: "a" };
-                    else if (job.owner) job.owner.name = "z";
-                }
-                if (below(5) === 0) compare(s, changed);
-            }
-            if (refuses) throw new Refused();
-        };
-        if (refuses) assert.throws(() => command(box, change), Refused);
-        else command(box, change), (model = changed);
-        look(box, (s) => compare(s, model));
-    }
-});
-
-test("loops, pages and unique indexes stay correct while rows change", () => {
-    const box = sandbox(
-        withTable({}, (t) => ({
-            byN: index(t, ["n"]),
-            byName: index(t, ["name"], { unique: true }),
-        })),
-    );
+test("a command that searches for its own changes takes linear work", () => {
+    const box = sandbox(withTable({}, (t) => ({ byN: index(t, ["n"]) })));
     command(box, (s) => {
-        for (let i = 0; i < 3000; i++) s.t.set(i, { n: i % 10 });
+        for (let i = 0; i < 3000; i++) s.t.set(i, { n: 100 + (i % 10) });
     });
-    command(box, (s) => {
-        for (const row of s.byN.range()) (row.n += 100), s.byN.count();
-    });
-    assert.equal(
-        look(box, (s) => s.byN.count({ gte: 100, lt: 110 })),
-        3000,
-    );
-
-    // Each search looks at a bounded number of the rows that the command has used.
     let reads = 0;
     const { is } = Object;
     Object.is = (a, b) => (reads++, is(a, b));
     command(box, (s) => {
-        for (let row; (row = s.byN.first({ gte: 100 })); ) row.n -= 100;
+        for (let row; (row = s.byN.all().gte(100).first()); ) row.n -= 100;
     });
     Object.is = is;
     assert.ok(reads > 3000 && reads < 100 * 3000, `${reads}`);
+});
 
-    for (const reverse of [false, true]) {
-        const expected = look(box, (s) => [...s.byN.range(3, { reverse }).keys()]),
-            found = [];
-        let page = { cursor: null };
-        do {
-            page = look(box, (s) => s.byN.range(3, { reverse }).keys().page(60, page.cursor));
-            command(box, (s) => s.t.delete(page.items.at(-1)));
-            found.push(...page.items);
-        } while (page.cursor);
-        assert.deepEqual(found, expected);
-    }
-    assert.throws(() => look(box, (s) => s.t.values().page(1, "é")), { code: 400 });
-
-    command(box, (s) => ([s.t.get(0).name, s.t.get(1).name] = ["ada", "bob"]));
-    command(
-        box,
-        (s) => (
-            (s.t.get(0).name = "bob"),
-            assert.equal(s.byName.count("bob"), 2),
-            (s.t.get(1).name = "ada")
-        ),
-    );
-    assert.throws(() => command(box, (s) => s.t.set(9999, { name: "ada" })), {
-        code: 409,
-        text: "name must be unique in t, but two rows have 'ada'",
+test("a row without an indexed field is found when it gets the field", () => {
+    const box = sandbox(withTable({}, (t) => ({ i: index(t, ["owner.name"]) })));
+    const count = (s) => s.i.count("ada");
+    command(box, (s) => {
+        const rows = Array.from({ length: 100 }, (_, i) => (i % 2 ? {} : { owner: null }));
+        rows.forEach((row, i) => count(s) + s.t.set(i, row).size);
+        rows.forEach((row, i) => ((row.owner = { name: "ada" }), assert.equal(count(s), i + 1)));
     });
-    command(box, (s) => s.t.clear());
-    assert.deepEqual(
-        look(box, (s) => [s.t.size, s.byN.count(), s.byName.first()]),
-        [0, 0, undefined],
-    );
+    assert.equal(look(box, count), 100);
+});
+
+test("a search needs a value, and a bound must have the type of every row", () => {
+    const box = sandbox(withTable({}, (t) => ({ i: index(t, ["-until"]) })));
+    command(box, (s) => s.t.set(1, { until: 5 }).set(2, { until: 6n }).set(3, {}));
+    for (const source of ["t", "i"])
+        for (const method of ["range", "first", "count"])
+            fails(() => look(box, (s) => s[source][method](...[])), /needs a value.*use all\(\)/);
+    const purge = (s) => s.i.all().lt(9).size;
+    assert.equal(look(box, purge), 2);
+    for (const until of ["7", new Date(7), Buffer.from("7"), false])
+        fails(
+            () => command(box, (s) => (s.t.set(4, { until }), purge(s))),
+            /a bound in a search of i is a number, but t\[4\] has a \w+ there/,
+        );
+});
+
+test("a long scan keeps a row while the command refers to any object in it", () => {
+    const box = sandbox(withTable());
+    const row = () => ({
+        date: new Date(0),
+        bytes: Buffer.alloc(10000),
+        map: new Map([["a", { n: 0 }]]),
+        set: new Set(),
+    });
+    command(box, (s) => {
+        for (let i = 0; i < 2000; i++) s.t.set(i, row());
+    });
+    const holds = [
+        ({ date }) => date.setTime.bind(date, 1),
+        ({ bytes }) => Buffer.prototype.fill.bind(bytes.subarray(1), 1),
+        ({ map }) => Object.assign.bind(null, map.get("a"), { n: 1 }),
+        ({ set }) => set.add.bind(set, 1),
+    ];
+    command(box, (s) => {
+        const changes = Array.from(s.t, ([key, value]) => holds[key]?.(value));
+        for (const change of changes) change?.();
+    });
+    const expected = holds.map(row);
+    holds.forEach((hold, key) => hold(expected[key])());
+    look(box, (s) => assert.deepEqual([...s.t.all().lt(4)], expected));
 });
 
 test("a key stores results and refusals but not failures", async () => {
@@ -348,7 +294,7 @@ test("a rollback preserves what it does not know", () => {
         5: { a: 50, b: "none" },
     };
     assert.deepEqual(
-        [rows(next), look(next, (s) => [...s.byB.range().keys()])],
+        [rows(next), look(next, (s) => [...s.byB.all().keys()])],
         [expected, [1, 2, 4, 0, 5]],
     );
     command(next.upgrade(Old), (s) => (s.t.get(0).a = 60));
@@ -383,7 +329,7 @@ test("a rollback preserves what it does not know", () => {
     );
     command(old, (s) => s.t.delete(6));
     assert.equal(
-        look(old.upgrade(Unique), (s) => s.i.count()),
+        look(old.upgrade(Unique), (s) => s.i.all().size),
         5,
     );
 });
@@ -398,14 +344,13 @@ test("a field gets a default only while it has no index", () => {
     );
     const next = old.upgrade(withTable({ defaults: { p: 7 } })).upgrade(release({ p: 7 }));
     assert.deepEqual(
-        look(next, (s) => [...s.i.range().keys()]),
+        look(next, (s) => [...s.i.all().keys()]),
         [2, 0, 1],
     );
-    const skipped = (s) =>
-        Array.from(s.i.range({ lt: 9 }).keys(), (key) => ((s.t.get(0).p = 9), key));
+    const skipped = (s) => Array.from(s.i.all().lt(9).keys(), (key) => ((s.t.get(0).p = 9), key));
     assert.deepEqual(command(next, skipped), [2, 1]);
     assert.equal(
-        command(next, (s) => (s.t.clear(), s.i.count())),
+        command(next, (s) => (s.t.clear(), s.i.all().size)),
         0,
     );
 });
@@ -526,8 +471,8 @@ test("a sandbox keeps many rows in order", () => {
     assert.deepEqual(
         look(box, (s) => [
             [...s.t.keys()],
-            [...s.t.range({ reverse: true }).keys()],
-            s.t.count({ gte: 1990, lte: 4900 }),
+            [...s.t.all().reverse().keys()],
+            s.t.all().gte(1990).lte(4900).size,
         ]),
         [all.filter(isKept), all.filter(isKept).reverse(), 910],
     );

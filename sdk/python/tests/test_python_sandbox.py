@@ -18,6 +18,7 @@ import types
 import typing
 import unittest.mock
 import uuid
+import weakref
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal, Optional
 
@@ -974,84 +975,6 @@ def test_a_table_is_a_mapping():
     assert records(sandbox).keys() == {layout.SCHEMA, layout.REVISION}
 
 
-@pytest.mark.parametrize("seed", range(5))
-def test_tables_and_indexes_agree_with_a_model(seed):
-    """Also inside the command that makes the changes, and after it has failed."""
-    source, sandbox, model = random.Random(seed), Sandbox(Jobs), {}
-
-    def compare(s, rows):
-        state, low, high = (
-            source.choice(["ready", "done"]),
-            source.randrange(-1, 5),
-            source.randrange(-1, 5),
-        )
-        wanted = sorted(
-            (k for k, job in rows.items() if job.state == state and low < job.priority <= high),
-            key=lambda k: (-rows[k].priority, k),
-        )
-        assert list(s.by_urgency.range(state, gt=low, le=high).keys()) == wanted
-        assert list(s.by_urgency.range(state, ge=low + 1, lt=high + 1, reverse=True)) == [
-            rows[k] for k in wanted[::-1]
-        ]
-        assert s.by_urgency.count(state, gt=low, le=high) == len(wanted)
-        assert s.by_owner.count(le="~") == sum(job.owner is not None for job in rows.values())
-        assert s.by_owner.count(ge="n") == sum(
-            bool(job.owner and job.owner.name >= "n") for job in rows.values()
-        )
-        assert list(s.jobs.range(ge=low, lt=3 * high).items()) == sorted(
-            i for i in rows.items() if low <= i[0] < 3 * high
-        )
-
-    def change(s, rows, fails):
-        for _ in range(source.randrange(1, 12)):
-            key, kind, priority = source.randrange(15), source.randrange(7), source.randrange(4)
-            for table in s.jobs, rows:
-                if kind == 0 or key not in table:
-                    table[key] = Job(priority=priority)
-                elif kind == 1:
-                    del table[key]
-                elif kind == 2:
-                    table[key].state = "done"
-                elif kind == 3:
-                    table[key].priority = priority
-                elif kind == 4:
-                    table[key].owner = Owner(f"a{key}")
-                elif table[key].owner:
-                    table[key].owner.name = f"z{key}"
-            if source.random() < 0.4:
-                compare(s, rows)
-        if fails:
-            raise Refused
-
-    for _ in range(60):
-        rows, fails = {
-            k: dataclasses.replace(j, owner=j.owner and Owner(j.owner.name))
-            for k, j in model.items()
-        }, source.random() < 0.2
-        try:
-            do(sandbox, lambda s: change(s, rows, fails))
-            model = rows
-        except Refused:
-            assert fails
-        look(sandbox, lambda s: compare(s, model))
-
-
-def test_rows_that_are_dicts_are_found_after_a_change():
-    def use(s):
-        s.t.update({i: {"a": i, "b": 0} for i in range(3)})
-        s.by_a.first()["a"] = 9
-        return [row["a"] for row in s.by_a.range()]
-
-    assert do(
-        Sandbox(
-            define(
-                "class S:\n t: Table[int, Row] = zmqnet.table()\n by_a = zmqnet.index(t, lambda r: r['a'])"
-            )
-        ),
-        use,
-    ) == [1, 2, 9]
-
-
 def test_an_index_follows_a_change_from_false_to_zero():
     """The two are equal in Python, but they are different keys."""
     sandbox = Sandbox(
@@ -1062,29 +985,6 @@ def test_an_index_follows_a_change_from_false_to_zero():
     for value in False, 0:
         do(sandbox, lambda s: s.t.update({1: value}))
     assert look(sandbox, lambda s: (s.i.count(False), s.i.count(0))) == (0, 1)
-
-
-def test_a_loop_sees_each_row_once_even_if_it_moves_the_row():
-    def demote(s):
-        for job in s.by_urgency.range("ready"):
-            job.priority -= 100
-            assert s.by_urgency.count("ready") == 20
-
-    sandbox = filled(20)
-    do(sandbox, demote)
-    assert look(sandbox, lambda s: [job.priority for job in s.jobs.values()]) == [
-        i % 10 - 100 for i in range(20)
-    ]
-
-
-def test_a_loop_skips_the_rows_that_it_has_moved_out_of_its_range():
-    def close_successors(s):
-        return [
-            (key, setattr(s.jobs[key - 1], "state", "done"))[0]
-            for key in s.by_urgency.range("ready").keys()
-        ]
-
-    assert do(filled(6), close_successors) == [5, 3, 1]
 
 
 def test_a_number_finds_its_row_and_a_key_keeps_its_spelling():
@@ -1103,32 +1003,12 @@ def test_a_number_finds_its_row_and_a_key_keeps_its_spelling():
     ) == (1, "1")
 
 
-@pytest.mark.parametrize("reverse", [False, True])
-def test_pages_survive_changes_between_them(reverse):
-    sandbox, seen, cursor = filled(30), [], None
-    expected = look(sandbox, lambda s: list(s.by_urgency.range("ready", reverse=reverse).keys()))
-    for _ in range(5):
-        keys, cursor = look(
-            sandbox, lambda s: s.by_urgency.range("ready", reverse=reverse).keys().page(6, cursor)
-        )
-        do(sandbox, lambda s: s.jobs.pop(keys[-1]))
-        seen += keys
-    assert seen == expected and cursor is None
-    assert look(sandbox, lambda s: s.jobs.range(ge=28).keys().page(5, "AAAA"))[0] in (
-        [28],
-        [29],
-        [28, 29],
-    )
-    with pytest.raises(Refused, match="is not a cursor"):
-        look(sandbox, lambda s: s.jobs.values().page(5, "!!"))
-
-
 @pytest.mark.parametrize(
     "search, why",
     [
         (lambda s: s.by_urgency.first("redy"), "must be one of 'ready', 'done'"),
         (lambda s: s.by_urgency.count("ready", ge="1"), "must be int"),
-        (lambda s: s.by_urgency.range("ready", 1, 2), "has only 2 parts"),
+        (lambda s: s.by_urgency.range("ready", reverse="false"), "must be True or False"),
     ],
 )
 def test_a_search_for_the_wrong_type_fails(search, why):
@@ -1149,26 +1029,41 @@ def test_times_with_and_without_a_zone_cannot_be_compared(stored, bound):
         look(sandbox, lambda s: s.i.count(lt=datetime.datetime.now(bound)))
 
 
-def test_a_unique_index_refuses_a_duplicate_at_the_commit():
-    def swap(s):
-        s.jobs[0].owner.name = "bob"
-        assert s.by_owner.count("bob") == 2
-        s.jobs[1].owner.name = "ada"
+def test_a_time_of_day_with_a_zone_cannot_be_compared_with_one_without():
+    sandbox = Sandbox(define("class S:\n t: Table[datetime.time, int] = zmqnet.table()"))
+    do(sandbox, lambda s: s.t.update({datetime.time(9, tzinfo=UTC): 1}))
+    with pytest.raises(Failed, match="cannot be compared with the stored times"):
+        look(sandbox, lambda s: s.t.count(lt=datetime.time(8)))
 
-    sandbox = filled(4)
-    do(
-        sandbox,
-        lambda s: [
-            setattr(s.jobs[i], "owner", Owner(name)) for i, name in enumerate(["ada", "bob"])
-        ],
-    )
-    do(sandbox, swap)
-    before = records(sandbox)
-    with pytest.raises(
-        Refused, match="owner.name must be unique in jobs, but two rows have 'ada'"
-    ) as raised:
-        do(sandbox, lambda s: s.jobs.update({9: Job(owner=Owner("ada"))}))
-    assert raised.value.code == 409 and records(sandbox) == before
+
+def test_a_row_whose_object_is_missing_is_indexed_under_none():
+    def use(s):
+        assert s.by_owner.count(None) == 3
+        s.jobs[1].owner = Owner("ada")
+        assert s.by_owner.first("ada") is s.jobs[1]
+        s.jobs[1].owner.name = "zoe"
+        assert (s.by_owner.count("ada"), s.by_owner.count(ge="n")) == (0, 1)
+        s.jobs[1].owner = None
+        return s.by_owner.count(None), s.by_owner.count(le="~")
+
+    assert do(filled(3), use) == (3, 0)
+
+
+@pytest.mark.parametrize("call", [do, look])
+def test_a_scan_forgets_the_rows_that_have_unknown_fields(call, monkeypatch):
+    monkeypatch.setattr("zmqnet.service.rows.BUDGET_BYTES_MIN", 20_000)
+    newer = Sandbox(row_release("a: int\n b: int = 0\n c: list[int] = field(default_factory=list)"))
+    do(newer, lambda s: s.t.update({i: row_class(newer)(i, 7) for i in range(1000)}))
+    older = newer.upgrade(row_release("a: int\n c: list[int] = field(default_factory=list)"))
+
+    def scan(s):
+        first, alive = s.t[0], [weakref.ref(row) for row in s.t.values()]
+        first.a = -1
+        return sum(reference() is not None for reference in alive)
+
+    assert call(older, scan) < 100
+    again = older.upgrade(newer._executor.definition.cls)
+    assert rows(again)[0] == (-1 if call is do else 0, 7, [])
 
 
 @pytest.fixture(name="work")

@@ -78,7 +78,7 @@ await zmqnet.open(
                 return `${title} ${deadline.getUTCFullYear()} ${price + 1n} ${token.toString("hex")} ${[...tags]}`;
             },
             indexed() {
-                return [this.byTitle, this.byUrgency].map((index) => [...index.range().keys()]);
+                return [this.byTitle, this.byUrgency].map((index) => [...index.all().keys()]);
             },
             finished() {
                 return Object.fromEntries(this.runs);

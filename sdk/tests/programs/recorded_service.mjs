@@ -20,7 +20,7 @@ const s = await zmqnet.open(
         },
         queries: {
             queue() {
-                return Array.from(this.byUrgency.range().keys(), (id) => [
+                return Array.from(this.byUrgency.all().keys(), (id) => [
                     id,
                     this.jobs.get(id).priority,
                 ]);

@@ -23,7 +23,7 @@ for (const [act, message] of [
     [(s) => s.t.set(2, { a: "k".repeat(5000) }), /in the index on a, but the limit/],
     [(s) => (s.n = "x".repeat(1 << 20)), /n has \d+ bytes as JSON/],
     [(s) => s.i.range(1, 2), /has only 1 parts/],
-    [(s) => s.i.range({ from: 1 }), /the options of a search are/],
+    [(s) => s.i.range({ from: 1 }), /Bounds and the direction are methods/],
 ])
     fails(() => command(box, (s) => (s.n++, s.t.set(1, { a: 1 }).size, act(s))), message);
 assert.throws(
@@ -43,7 +43,7 @@ fails(() => look(box, (s) => s.n++), /a query cannot assign to n/);
 fails(() => look(box, (s) => s.t.delete(1)), /t is read-only/);
 fails(() => look(box, () => context().time), /a query has no time/);
 assert.deepEqual(
-    look(box, (s) => [s.n, s.t.size, s.i.count(), Object.keys(s), context().version]),
+    look(box, (s) => [s.n, s.t.size, s.i.all().size, Object.keys(s), context().version]),
     [0, 0, 0, ["t", "n", "i"], 1],
 );
 assert.throws(context, /zmqnet\/testing/);

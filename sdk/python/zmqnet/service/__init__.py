@@ -22,6 +22,9 @@
     state         `self` of a call, its commit, and removed fields
     definition    a class: its fields, tables, indexes and methods
     tables        Table and Index
+    rows          the rows that a call has used, and their changes
+    journal       the writes before the commit, and scans that do not see them
+    reachable     which rows a command can still change
     declarations  the types of tables and indexes
     transaction   what fields and tables share during a call
 

@@ -77,9 +77,12 @@ class StoredIndex:
         ]
 
     def values_of(self, row: Json) -> list[Json]:
+        return self.values_of_parts([row] * len(self._parts))
+
+    def values_of_parts(self, rows: list[Json]) -> list[Json]:
+        """Takes each value from a row of its own, which needs no other fields."""
         values = []
-        for steps, _, _ in self._parts:
-            value = row
+        for value, (steps, _, _) in zip(rows, self._parts):
             for name, default in steps:
                 value = value.get(name, default) if type(value) is dict else None
             values.append(value)

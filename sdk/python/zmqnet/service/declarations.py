@@ -8,8 +8,8 @@ import typing
 
 from . import layout
 from .catalog import identity_of
-from .records import Record
-from .values import TEXT_KINDS, Codec, Json, Mismatch, Scope, Tuple, Type
+from .records import Field, Record
+from .values import MISSING, TEXT_KINDS, Codec, Json, Mismatch, Scope, Tuple, Type
 
 T = typing.TypeVar("T")
 
@@ -111,12 +111,13 @@ class IndexType:
         self.name = name
         self.table = table
         self.parts: list[Part] = []
+        self._paths: list[list[Field]] = []  # for each part, the fields that lead to its value
         parts = [self._add_part(column) for column in columns]
         self.declaration = {"table": table.stored_name, "parts": parts, "unique": is_unique}
         self.identity = identity_of(self.declaration)
 
     def _add_part(self, column: Column) -> Json:
-        codec, stored_path = self.table.row, []
+        codec, path = self.table.row, []
         visited: list[Record] = []
         for depth, name in enumerate(column._path_):
             record = codec.core()
@@ -134,10 +135,30 @@ class IndexType:
                 notice_changes(record.cls)
                 self.table.watched_paths.add(column._path_[:depth])
             codec = record.fields[name].codec
-            stored_path.append(record.fields[name].key)
+            path.append(record.fields[name])
         part = Part(codec, f"{self.name}, {'.'.join(column._path_)}", column._is_descending_)
         self.parts.append(part)
+        self._paths.append(path)
+        stored_path = [field.key for field in path]
         return {"path": stored_path, "order": part.order, "descending": part.is_descending}
+
+    def project(self, row: object, scope: Scope) -> list[Json]:
+        """For each part, the JSON of the row with only the field of that part. The other fields may
+        still be invalid before the commit. Raises Mismatch."""
+        return [project(row, path, part, scope) for path, part in zip(self._paths, self.parts)]
+
+
+def member_of(owner: object, name: str) -> object:
+    return owner.get(name, MISSING) if type(owner) is dict else getattr(owner, name, MISSING)
+
+
+def project(value: object, path: list[Field], part: Part, scope: Scope) -> Json:
+    if value is None:
+        return None
+    if not path:
+        return part.codec.core().encode(value, scope)
+    member = member_of(value, path[0].name)
+    return {} if member is MISSING else {path[0].key: project(member, path[1:], part, scope)}
 
 
 # Each running command has such a map. It leads from the id() of an object to the rows that contain

@@ -18,8 +18,8 @@ from . import deploy, idempotency, layout, work
 from .catalog import FORMAT, Catalog, identity_of, read_schema, split_row, timed, write_schema
 from .definition import Definition
 from .methods import ATTEMPTS_MAX
+from .rows import check_sizes
 from .store import Store
-from .tables import check_sizes
 from .transaction import dump
 from .values import TEXT_KINDS, Codec, Json, Mismatch, Scope, show
 

@@ -15,9 +15,10 @@ from .declarations import TableType, observers
 from .definition import Definition, compile_table, is_table
 from .methods import Stamp, running
 from .records import Field, is_transient
+from .rows import Rows, check_sizes
 from .schema import MIGRATE, Merger, Misfit
 from .store import Store
-from .tables import BoundIndex, Rows, Table, check_sizes
+from .tables import BoundIndex, Table
 from .transaction import Transaction, has_removed_fields
 from .values import MISSING, AnyJson, Json, Mismatch
 

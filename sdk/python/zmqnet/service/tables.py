@@ -5,201 +5,44 @@ from __future__ import annotations
 
 import base64
 import dataclasses
-import datetime
-import functools
-import itertools
+import enum
 import typing
 
-from pydantic_core import from_json
-
-from .. import _library as lib
 from ..results import Refused
 from . import layout
-from .catalog import StoredIndex, split_row
-from .declarations import FIELDS_ONLY, Column, IndexType, Part, TableType, observers
-from .transaction import NotYet, Transaction, dump, has_removed_fields
-from .values import MISSING, TEXT_KINDS, Json, Mismatch, show
+from .declarations import FIELDS_ONLY, Column, IndexType, Part
+from .rows import Row, Rows
+from .transaction import NotYet
+from .values import MISSING, TEXT_KINDS, Mismatch, show
 
 K = typing.TypeVar("K")
 V = typing.TypeVar("V")
 T = typing.TypeVar("T")
 
 BAD_CURSOR = 400
-UTC = datetime.timezone.utc
-UNREAD: typing.Any = object()
+OTHER_KIND_OF_TIME = {layout.INSTANT: layout.LOCAL_TIME, layout.LOCAL_TIME: layout.INSTANT}
 
 
-class Row:
-    """A key of a table, during one call."""
-
-    __slots__ = ("key", "key_text", "stored", "value", "is_replaced")
-
-    def __init__(self, key: bytes, record: bytes | None) -> None:
-        self.key = key  # without the prefix of the table
-        self.key_text = b""  # its JSON
-        self.stored: bytes | None = None  # the JSON of the row in the store, if it is there
-        self.value: typing.Any = MISSING  # MISSING: there is no such row. UNREAD: not decoded yet
-        self.is_replaced = False  # `value` was assigned since the last write
-        if record is not None:
-            self.key_text, self.stored = split_row(record)
-            self.value = UNREAD
+class Comparable(typing.Protocol):
+    def __lt__(self, other: typing.Any, /) -> bool:
+        ...
 
 
-class Rows:
-    """The rows of one table that a call has used. A query keeps none, so its scans need little
-    memory."""
-
-    def __init__(self, type_: TableType, txn: Transaction, is_writable: bool) -> None:
-        self.type = type_
-        self.txn = txn
-        self._is_writable = is_writable
-        self._rows: dict[bytes, Row] = {}
-        self._dirty: dict[bytes, Row] = {}  # those that are known to differ from the store
-
-    def find(self, key: object) -> Row:
-        try:
-            encoded, json = self.type.encode_key(key, self.txn)
-        except Mismatch as mismatch:
-            raise TypeError(str(mismatch)) from None
-        row = self.at(encoded)
-        if row.value is MISSING:
-            row.key_text = dump(json)
-        return row
-
-    def at(self, key: bytes, record: bytes | None = None) -> Row:
-        if row := self._rows.get(key):
-            return row
-        row = Row(key, record or self.txn.store.get(self.type.prefix + key))
-        if self._is_writable:
-            self._rows[key] = row
-        return row
-
-    def key_of(self, row: Row) -> typing.Any:
-        try:
-            return self.type.key.decode(from_json(row.key_text), self.txn)
-        except Mismatch as mismatch:
-            raise mismatch.at(f"a stored key of {self.type.name}")
-
-    def value_of(self, row: Row) -> typing.Any:
-        if row.value is UNREAD:
-            try:
-                row.value = self.type.row.decode(from_json(row.stored or b""), self.txn)
-            except Mismatch as mismatch:
-                raise mismatch.at(f"the stored {self._name_of(row)}")
-            if self._is_writable and self.type.watched_paths:
-                self._observe(row)
-        return row.value
-
-    def assign(self, row: Row, value: object) -> None:
-        """MISSING deletes the row."""
-        if not self._is_writable:
-            raise TypeError(f"{self.type.name} is read-only here. Only a command can change it")
-        if value is not MISSING and row.value is not MISSING and has_removed_fields(self.type.row):
-            self.txn.inherit_extras(value, self.value_of(row))
-        row.value, row.is_replaced = value, True
-        self._dirty[row.key] = row
-
-    # ---- writing ----
-
-    def flush(self, is_for_index: bool = False) -> None:
-        """Brings the store up to date, so that a scan or a count sees the command's changes."""
-        is_unsure = is_for_index and self.type.has_unwatchable_rows
-        for row in list((self._rows if is_unsure else self._dirty).values()):
-            self._write(row)
-            self._dirty.pop(row.key, None)
-            if row.value is not MISSING and self.type.watched_paths:
-                self._observe(row)
-
-    def has_moved(self, key: bytes, entry: bytes) -> bool:
-        """Whether the command has changed a row so that it no longer has this entry of an index."""
-        if not (row := self._rows.get(key)):
-            return False
-        self._write(row)
-        return self.txn.store.get(entry) is None
-
-    def commit(self) -> None:
-        for row in self._rows.values():
-            self._write(row)
-
-    def _observe(self, row: Row) -> None:
-        known = observers.get()
-        assert known is not None
-        notify = functools.partial(self._dirty.__setitem__, row.key, row)
-        for path in self.type.watched_paths:
-            owner = functools.reduce(lambda obj, name: getattr(obj, name, None), path, row.value)
-            if owner is not None:
-                known.setdefault(id(owner), {})[row] = notify
-
-    def _write(self, row: Row) -> None:
-        if row.value is UNREAD or (row.value is MISSING and row.stored is None):
-            return
-        store, key, text = self.txn.store, self.type.prefix + row.key, None
-        try:
-            if row.value is not MISSING:
-                text = self.txn.changed_text(self.type.row, row.value, row.stored, row.is_replaced)
-                if text is None:
-                    return
-                check_sizes(len(key), len(row.key_text) + 1 + len(text))
-            if indexes := self.txn.catalog.indexes_of.get(self.type.stored_name):
-                self._update_indexes(indexes, row, text)
-        except Mismatch as mismatch:
-            raise mismatch.at(self._name_of(row))
-        if text is None:
-            store.delete(key)
-        else:
-            store.put(key, b"%b\n%b" % (row.key_text, text))
-        row.stored, row.is_replaced = text, False
-
-    def _update_indexes(self, indexes: list[StoredIndex], row: Row, text: bytes | None) -> None:
-        """The command may catch an error and continue, so all checks come before all writes."""
-        old_json, new_json = (MISSING if t is None else from_json(t) for t in (row.stored, text))
-        changes = []
-        for index in indexes:
-            old = [] if old_json is MISSING else index.values_of(old_json)
-            new = [] if new_json is MISSING else index.values_of(new_json)
-            if are_same_values(old, new):
-                continue
-            old_key = entry_if_any(index, old) if old else None
-            new_key = index.key_of(new) if new else None
-            if new_key:
-                index.check_size(new_key, row.key)
-            changes.append((index, old_key, new_key, new))
-        for index, old_key, new_key, values in changes:
-            if old_key:
-                self.txn.store.delete(old_key + row.key)
-            if new_key:
-                self.txn.store.put(new_key + row.key, row.key)
-                if index.must_be_unique(values):
-                    self.txn.unique_checks[new_key] = (index, values)
-
-    def _name_of(self, row: Row) -> str:
-        return f"{self.type.name}[{row.key_text[:100].decode(errors='ignore')}]"
+# This is any value of a key except None, so that a type checker rejects an optional bound.
+Bound = typing.Union[Comparable, enum.Enum]
 
 
-def are_same_values(old: list[Json], new: list[Json]) -> bool:
-    """This also compares the classes, because False == 0 although their keys differ."""
-    return old == new and list(map(type, old)) == list(map(type, new))
+class Unbounded(enum.Enum):
+    """The default of a bound. It is not None, because a None that comes from a missing setting
+    would then make a purge delete every row."""
+
+    UNBOUNDED = enum.auto()
+
+    def __repr__(self) -> str:
+        return self.name
 
 
-def entry_if_any(index: StoredIndex, values: list[Json]) -> bytes | None:
-    """While an index is being built, a row may have a value that it cannot contain, such as NaN."""
-    try:
-        return index.key_of(values)
-    except Mismatch:
-        return None
-
-
-def check_sizes(key_bytes: int, value_bytes: int) -> None:
-    if key_bytes > lib.RECORD_KEY_MAX:
-        raise Mismatch(f"has a key of {key_bytes} bytes, but the limit is {lib.RECORD_KEY_MAX}")
-    if value_bytes > lib.RECORD_VALUE_MAX:
-        raise Mismatch(
-            f"has {value_bytes} bytes as JSON, but the limit of a record is 1 MiB. "
-            "Store its items as rows of a zmqnet.Table"
-        )
-
-
-# ---- ranges ----
+UNBOUNDED = Unbounded.UNBOUNDED
 
 
 @dataclasses.dataclass
@@ -207,56 +50,57 @@ class Span:
     """The keys from `low` up to `high`, in a table or in one of its indexes."""
 
     rows: Rows
+    index: IndexType | None
     base: bytes  # the prefix of that table or index
     low: bytes
     high: bytes
     reverse: bool
+    # As in Python itself, a time with a zone cannot be compared with a time without one. So no key
+    # may start with one of these prefixes.
+    incomparable: list[bytes]
 
     def count(self) -> int:
-        self.rows.flush(self.base != self.rows.type.prefix)
+        self._prepare()
         return self.rows.txn.store.count(self.low, self.high)
 
     def scan(self) -> typing.Iterator[tuple[bytes, Row]]:
-        """Each row appears once, even if the loop changes it so that it moves ahead."""
-        rows, is_index = self.rows, self.base != self.rows.type.prefix
-        seen: set[bytes] = set()
-        rows.flush(is_index)
-        for key, record in rows.txn.store.scan(self.low, self.high, self.reverse):
-            if not is_index:
-                row = rows.at(key[len(self.base) :], record)
-            elif record in seen or rows.has_moved(record, key):
-                continue
-            else:
-                row = rows.at(record)
-                seen.add(record)
-            if row.value is not MISSING:
-                yield key, row
+        self._prepare()
+        yield from self.rows.scan(self.index, self.low, self.high, self.reverse)
 
-    def after(self, cursor: str) -> Span:
+    def after(self, cursor: str | None) -> Span:
+        """A cursor comes from outside. Whatever it contains, it can only make the span smaller."""
+        if cursor is None or cursor == "":
+            return self
         try:
             key = self.base + TEXT_KINDS["bytes"].parse(cursor)
-        except ValueError:
+        except (ValueError, TypeError):
             raise Refused(BAD_CURSOR, f"{show(cursor)} is not a cursor from page()") from None
         if self.reverse:
-            return dataclasses.replace(self, high=min(self.high, key))
-        return dataclasses.replace(self, low=max(self.low, key + b"\0"))
+            return dataclasses.replace(self, high=max(self.low, min(self.high, key)))
+        return dataclasses.replace(self, low=min(self.high, max(self.low, key + b"\0")))
+
+    def _prepare(self) -> None:
+        self.rows.sync(self.index)
+        for prefix in self.incomparable:
+            if self.rows.txn.store.count(*layout.range_of(prefix)):
+                raise TypeError(
+                    f"a bound in a search of {(self.index or self.rows.type).name} cannot be "
+                    "compared with the stored times, because only one side has a time zone"
+                )
 
 
-def check_same_kind_of_time(
-    rows: Rows, base: bytes, prefix: bytes, part: Part, bound: datetime.datetime
-) -> None:
-    """As in Python itself, a time with a zone cannot be compared with a time without one."""
-    other = (
-        prefix[:-1] + part.encode(bound.replace(tzinfo=None if bound.tzinfo else UTC), rows.txn)[:1]
-    )
-    if Span(rows, base, other, layout.end_of(other), False).count():
-        have = "do not have a time zone" if bound.tzinfo else "have a time zone"
-        raise Mismatch(f"cannot be compared with the stored times, some of which {have}")
+def other_kind_of_time(encoded: bytes, part: Part) -> bytes | None:
+    """If a key part is a time: the first byte of the times that it cannot be compared with."""
+    if not part.is_descending:
+        return OTHER_KIND_OF_TIME.get(encoded[:1])
+    other = OTHER_KIND_OF_TIME.get(encoded[:1].translate(layout.INVERSION))
+    return other and other.translate(layout.INVERSION)
 
 
 class View(typing.Generic[T]):
     """Rows, keys or items in sorted order. It reads them only as you iterate. len() counts them
-    without reading them."""
+    without reading them. A loop visits the rows that were selected when it began, except for those
+    that it has since deleted or moved out of the range."""
 
     def __init__(self, span: Span, read: typing.Callable[[Row], T]) -> None:
         self._span = span
@@ -283,15 +127,17 @@ class View(typing.Generic[T]):
         """Returns up to `limit` elements, and the cursor for the next page. After the last page,
         the cursor is None. A cursor is a URL-safe string, and stays valid when rows are added or
         deleted."""
-        if limit < 1:
-            raise ValueError(f"the limit of a page must be at least 1, not {limit}")
-        span = self._span.after(cursor) if cursor else self._span
-        found = list(itertools.islice(span.scan(), limit + 1))
-        items = [self._read(row) for _, row in found[:limit]]
-        if len(found) <= limit:
-            return items, None
-        position = found[limit - 1][0][len(span.base) :]
-        return items, base64.urlsafe_b64encode(position).decode().rstrip("=")
+        if type(limit) is not int or limit < 1:
+            raise ValueError(f"the limit of a page must be at least 1, not {show(limit)}")
+        items: list[T] = []
+        last = b""
+        for key, row in self._span.after(cursor).scan():
+            if len(items) == limit:
+                position = last[len(self._span.base) :]
+                return items, base64.urlsafe_b64encode(position).decode().rstrip("=")
+            items.append(self._read(row))
+            last = key
+        return items, None
 
 
 class Range(View[V], typing.Generic[K, V]):
@@ -316,10 +162,10 @@ class Sorted(typing.Generic[K, V]):
     def range(
         self,
         *prefix: object,
-        gt: object = None,
-        ge: object = None,
-        lt: object = None,
-        le: object = None,
+        gt: Bound = UNBOUNDED,
+        ge: Bound = UNBOUNDED,
+        lt: Bound = UNBOUNDED,
+        le: Bound = UNBOUNDED,
         reverse: bool = False,
     ) -> Range[K, V]:
         """The rows whose key starts with the values of `prefix`, in sorted order.
@@ -328,55 +174,73 @@ class Sorted(typing.Generic[K, V]):
                         than, less or equal. With any bound, rows that have None there are left out.
         reverse         starts with the last row.
 
-        Give a descending part as its plain value. Raises TypeError for a value of another type."""
-        rows, name, base, parts = self._keys()
+        Give a descending part as its plain value. Raises TypeError for a value of another type, and
+        for a bound that is None."""
+        rows, index, base = self._keys()
+        name, parts = (index or rows.type).name, (index or rows.type).parts
         # Each value, whether it is a lower bound, and whether the range includes it.
-        bounds = [(gt, True, False), (ge, True, True), (lt, False, False), (le, False, True)]
-        bounds = [bound for bound in bounds if bound[0] is not None]
+        given = [(gt, True, False), (ge, True, True), (lt, False, False), (le, False, True)]
+        bounds: list[tuple[object, bool, bool]] = [b for b in given if b[0] is not UNBOUNDED]
+        if any(value is None for value, _, _ in bounds):
+            raise TypeError(
+                f"a bound in a search of {name} is None. To search without this bound, omit it"
+            )
+        if type(reverse) is not bool:
+            raise TypeError(f"`reverse` must be True or False, but it is {show(reverse)}")
         if bounds:
             bounds.insert(0, (None, True, False))  # "greater than None" leaves out those rows
         if len(prefix) + bool(bounds) > len(parts):
             raise TypeError(f"the key of {name} has only {len(parts)} parts")
         try:
             start = base + b"".join([p.encode(v, rows.txn) for v, p in zip(prefix, parts)])
-            low, high = start, layout.end_of(start)
+            low, high, incomparable = start, layout.end_of(start), []
             for value, is_lower, is_inclusive in bounds:
                 part = parts[len(prefix)]
-                before = start + part.encode(value, rows.txn)
-                if type(value) is datetime.datetime:
-                    check_same_kind_of_time(rows, base, before[: len(start) + 1], part, value)
+                before = start + (encoded := part.encode(value, rows.txn))
+                if other := other_kind_of_time(encoded, part):
+                    incomparable.append(start + other)
                 if is_lower != part.is_descending:
                     low = max(low, before if is_inclusive else layout.end_of(before))
                 else:
                     high = min(high, layout.end_of(before) if is_inclusive else before)
         except Mismatch as mismatch:
             raise TypeError(f"a value in a search of {name}{mismatch}") from None
-        return Range(Span(rows, base, low, max(low, high), reverse))
+        return Range(Span(rows, index, base, low, max(low, high), reverse, incomparable))
 
     def first(
         self,
         *prefix: object,
-        gt: object = None,
-        ge: object = None,
-        lt: object = None,
-        le: object = None,
+        gt: Bound = UNBOUNDED,
+        ge: Bound = UNBOUNDED,
+        lt: Bound = UNBOUNDED,
+        le: Bound = UNBOUNDED,
         reverse: bool = False,
     ) -> V | None:
-        """Returns the first row that range() selects with the same arguments, or None."""
+        """Returns the first row that range() selects with the same arguments, or None.
+
+        In a unique index it raises TypeError for None, because None does not identify a row."""
+        index = self._keys()[1]
+        # Otherwise the token None would sign a caller in as any user who has no token.
+        if index and index.declaration["unique"] and any(value is None for value in prefix):
+            raise TypeError(
+                f"None does not identify a row of the unique index {index.name}, because any "
+                "number of rows may have it. To select those rows, use range()"
+            )
         return self.range(*prefix, gt=gt, ge=ge, lt=lt, le=le, reverse=reverse).first()
 
     def count(
         self,
         *prefix: object,
-        gt: object = None,
-        ge: object = None,
-        lt: object = None,
-        le: object = None,
+        gt: Bound = UNBOUNDED,
+        ge: Bound = UNBOUNDED,
+        lt: Bound = UNBOUNDED,
+        le: Bound = UNBOUNDED,
     ) -> int:
         """Counts the rows that range() selects with the same arguments, without reading them."""
         return len(self.range(*prefix, gt=gt, ge=ge, lt=lt, le=le))
 
-    def _keys(self) -> tuple[Rows, str, bytes, list[Part]]:
+    def _keys(self) -> tuple[Rows, IndexType | None, bytes]:
+        """The rows, the index unless this is a table, and the prefix of the keys."""
         raise NotImplementedError
 
 
@@ -402,9 +266,8 @@ class Table(Sorted[K, V], typing.MutableMapping[K, V]):
             raise RuntimeError(UNBOUND)
         return self._bound
 
-    def _keys(self) -> tuple[Rows, str, bytes, list[Part]]:
-        type_ = self._rows.type
-        return self._rows, type_.name, type_.prefix, type_.parts
+    def _keys(self) -> tuple[Rows, IndexType | None, bytes]:
+        return self._rows, None, self._rows.type.prefix
 
     def __getitem__(self, key: K) -> V:
         value: V = self._rows.value_of(self._rows.find(key))
@@ -466,7 +329,7 @@ class Index(Sorted[K, V]):
         self._columns = columns
         self._is_unique = is_unique
 
-    def _keys(self) -> tuple[Rows, str, bytes, list[Part]]:
+    def _keys(self) -> tuple[Rows, IndexType | None, bytes]:
         raise RuntimeError(UNBOUND)
 
 
@@ -483,11 +346,11 @@ class BoundIndex(Index[K, V]):
             f"an index is not a mapping. Use {self._type.name}.first(...) or range(...)"
         )
 
-    def _keys(self) -> tuple[Rows, str, bytes, list[Part]]:
+    def _keys(self) -> tuple[Rows, IndexType | None, bytes]:
         stored = self._rows.txn.catalog.indexes.get(self._type.identity)
         if not stored or not stored.is_built:
             raise NotYet(f"the index {self._type.name} is still being built")
-        return self._rows, self._type.name, stored.prefix, self._type.parts
+        return self._rows, self._type, stored.prefix
 
 
 def index(

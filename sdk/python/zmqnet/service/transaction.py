@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: MIT
 """What the fields and tables of a service share during one call.
 
-A record is decoded when the call first uses it. A command keeps the decoded objects until it ends.
-It then encodes them again, and writes those that have changed. No object outlives its call, so a
-failed command and a query cannot leave anything behind."""
+A record is decoded when the call first uses it. A command keeps the decoded objects, because it may
+change them in place. At its end it encodes them again, and writes those that have changed. No
+object outlives its call, so a failed command and a query cannot leave anything behind."""
 
 from __future__ import annotations
 
 from pydantic_core import from_json, to_json
 
 from .catalog import Catalog, StoredIndex
+from .reachable import have_one_owner
 from .records import Record
 from .store import Store
 from .values import Codec, Json, Mismatch, Scope, Union, Violation
@@ -87,6 +88,12 @@ class Transaction(Scope):
         extras = self.extras.get(id(old))
         if extras and type(new) is type(old) and id(new) not in self.extras:
             self.extras[id(new)] = extras._replace(owner=new, fields=dict(extras.fields))
+
+    def release_extras(self) -> None:
+        """Forgets the unknown fields of the objects that nothing else refers to."""
+        for id_ in reversed(list(self.extras)):  # an object is added after the objects in it
+            if have_one_owner([self.extras[id_].owner]):
+                del self.extras[id_]
 
     def check_unique(self) -> None:
         for key, (index, values) in self.unique_checks.items():

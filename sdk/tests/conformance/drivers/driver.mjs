@@ -70,6 +70,7 @@ function interpreter(state) {
         let: (name, value) => void variables.set(name, value),
         var: (name) => variables.get(name),
         same: (a, b) => a === b,
+        copy: plain,
         field: (owner, name) => owner[name],
         assign: (owner, name, value) => void (owner[name] = value),
         push: (list, value) => void list.push(value),

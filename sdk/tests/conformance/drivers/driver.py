@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The driver of the package for Python. ../README.md describes its requests and instructions."""
 
+import copy
 import dataclasses
 import datetime
 import itertools
@@ -131,6 +132,7 @@ class Interpreter:
             "let": variables.__setitem__,
             "var": variables.__getitem__,
             "same": lambda a, b: a is b,
+            "copy": copy.deepcopy,
             "field": lambda o, name: o[name] if isinstance(o, (dict, list)) else getattr(o, name),
             "assign": assign,
             "push": list.append,

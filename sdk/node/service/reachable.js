@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Finds out which rows a command can still change, so that it can forget the other rows.
+ *
+ * A command may change a row for as long as it refers to any object in that row, and only the
+ * garbage collector knows about such references. A WeakRef cannot tell, because it keeps its target
+ * alive until the running JavaScript returns to the event loop. So the addon holds the weak
+ * references. If the collector misses an object, the only consequence is that its row is kept.
+ */
+import { types } from "node:util";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { addon } from "../addon.cjs";
+
+const BUDGET_BYTES_MIN = 16 << 20;
+
+let collectGarbage;
+
+/* V8 gives the function only to a context that is created while the flag is set. */
+function findCollector() {
+    const lookUp = () => runInNewContext("globalThis.gc");
+    let found = lookUp();
+    if (found) return found;
+    setFlagsFromString("--expose-gc");
+    found = lookUp();
+    setFlagsFromString("--no-expose-gc");
+    return found ?? (() => {});
+}
+
+/* The number of bytes of rows that a command may read until the next collection. A collection takes
+ * time in proportion to the heap, so the budget grows with the heap. */
+export const budgetBytes = (hasCollected) =>
+    Math.max(BUDGET_BYTES_MIN, hasCollected ? getHeapStatistics().used_heap_size : 0);
+
+/* Makes each object in `value` keep `row` alive. Several rows may share an object. */
+function tie(value, row, owners) {
+    if (typeof value !== "object" || value === null) return;
+    // The command may have made another view of the same bytes.
+    const object = Buffer.isBuffer(value) ? value.buffer : value;
+    if (owners.has(object)) owners.get(object).push(row);
+    else owners.set(object, [row]);
+    if (object !== value) return;
+    for (const item of types.isMap(value) ? value.values() : Object.values(value))
+        tie(item, row, owners);
+}
+
+/* In a function of its own, so that no variable refers to the last row during the collection. */
+function tieAll(rows) {
+    const owners = new WeakMap();
+    for (const row of rows) tie(row.value, row, owners);
+    return owners;
+}
+
+/* Removes the rows from the array if nothing else refers to them or to any object in their `value`.
+ * The values must not have cycles. */
+export function keepReachable(rows) {
+    collectGarbage ??= findCollector();
+    // As an argument, the WeakMap stays alive during the collection.
+    addon.keepReachable(rows, collectGarbage, tieAll(rows));
+}
