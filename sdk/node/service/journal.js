@@ -32,22 +32,22 @@ export class Journal {
     *scan(low, high, mode) {
         const isReverse = Boolean(mode & REVERSE);
         const records = this.#store.scan(low, high, mode);
-        const changed = new Map(); // the original values of the keys that have changed ahead
-        const deleted = new SortedKeys(); // those of them that existed
+        let changed; // a Map with the original values of the keys that have changed ahead
+        let deleted; // the SortedKeys of those that existed
         let readN = this.#changes.length;
         let next; // from `records`, and not yet yielded
         for (;;) {
             for (; readN < this.#changes.length; readN++) {
                 const [key, value] = this.#changes[readN];
-                if (key < low || key >= high || changed.has(key)) continue;
-                changed.set(key, value);
-                if (value !== undefined) deleted.add(key);
+                if (key < low || key >= high || changed?.has(key)) continue;
+                (changed ??= new Map()).set(key, value);
+                if (value !== undefined) (deleted ??= new SortedKeys()).add(key);
             }
             next ??= records.next().value;
-            while (next && changed.has(next[0])) next = records.next().value;
+            while (next && changed?.has(next[0])) next = records.next().value;
 
             let record = next;
-            const key = isReverse ? deleted.lastBelow(high) : deleted.firstFrom(low);
+            const key = isReverse ? deleted?.lastBelow(high) : deleted?.firstFrom(low);
             if (key !== undefined && (!next || (isReverse ? key > next[0] : key < next[0])))
                 record = [key, changed.get(key)];
             else next = undefined;

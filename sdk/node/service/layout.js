@@ -100,8 +100,7 @@ function encodeAscending(value) {
     throw new Mismatch(`is ${describe(value)}, which has no sort order`);
 }
 
-/* Values of different kinds sort by their kind, which says nothing about their meaning. Each kind
- * has a name, and the lowest and the highest first byte of its key parts. */
+/* Each kind of value has a name, and the lowest and the highest first byte of its key parts. */
 const KINDS = [
     ["a boolean", FALSE, TRUE],
     ["a number", NEGATIVE, POSITIVE],
@@ -110,14 +109,16 @@ const KINDS = [
     ["a Date", INSTANT, INSTANT],
     ["a time without a zone", LOCAL_TIME, LOCAL_TIME],
 ];
+const ASCENDING_KINDS = KINDS.map(([name, low, last]) => ({ name, low, high: endOf(last) }));
+const DESCENDING_KINDS = KINDS.map(([name, last, low]) => ({
+    name,
+    low: invert(low),
+    high: endOf(invert(last)),
+}));
 
 /* For an encoded part that is not null: the name of its kind, and the range of all such parts. */
-export function kindOf(part, isDescending = false) {
-    const first = isDescending ? invert(part[0]) : part[0];
-    const [name, lowest, highest] = KINDS.find(([, , highest]) => first <= highest);
-    const [low, last] = isDescending ? invert(highest + lowest) : lowest + highest;
-    return { name, low, high: endOf(last) };
-}
+export const kindOf = (part, isDescending) =>
+    (isDescending ? DESCENDING_KINDS : ASCENDING_KINDS).find((k) => k.low <= part && part < k.high);
 
 /* Encodes one part of a key, so that the bytes sort as the values do. No encoding is a prefix of
  * another one, so parts can be concatenated, and inverting a part reverses its order. */

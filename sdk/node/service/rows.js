@@ -242,7 +242,7 @@ export class Rows {
 
     /* Updates the keys of the table, or those of an IndexType, to match the command's changes. */
     sync(index) {
-        if (!this.#isWritable) return;
+        if (this.#rows.size === 0) return;
         this.#unfinishedN++;
         if (index) this.#syncIndex(index);
         else this.#syncTable();
@@ -266,7 +266,8 @@ export class Rows {
             this.#searched.set(index, { dirty: new Set(this.#rows.keys()), polled: new Map() });
         const { dirty, polled } = this.#searched.get(index);
         const stored = this.#storedIndex(index);
-        this.#poll(index, dirty, polled);
+        if (polled.size > 0) this.#poll(index, dirty, polled);
+        if (dirty.size === 0) return;
         for (const key of dirty) {
             const row = this.#rows.get(key);
             if (!row || row.value === UNREAD) continue;

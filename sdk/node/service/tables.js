@@ -16,76 +16,100 @@ const BAD_CURSOR = 400;
 const max = (a, b) => (a > b ? a : b);
 const min = (a, b) => (a < b ? a : b);
 
-/*
- * A span is a plain object that describes a range of keys:
- *
- *     rows, index  the Rows, and the IndexType unless the table itself is searched
- *     base         the prefix of that table or index
- *     start        `base`, followed by the values of the search
- *     valuesN      the number of those values
- *     low, high    the keys from `low` up to `high` are selected
- *     kind         what kindOf() returns for the bounds, if there are any
- *     isReverse
- */
+/* The keys from `low` up to `high`, in a table or in one of its indexes. */
+class Span {
+    kind; // what kindOf() returns for the bounds, if there are any
+    isReverse = false;
 
-const typeOf = ({ rows, index }) => index ?? rows.type;
-const isNextDescending = ({ index, valuesN }) => Boolean(index?.parts[valuesN].descending);
+    /* `index` is an IndexType, or undefined. `base` is the prefix of the table or the index, and
+     * `start` is that prefix followed by the `valuesN` values of the search. */
+    constructor({ rows, index, base, start, valuesN, low, high }) {
+        this.rows = rows;
+        this.index = index;
+        this.base = base;
+        this.start = start;
+        this.valuesN = valuesN;
+        this.low = low;
+        this.high = high;
+    }
 
-function checkPartsN({ index }, partsN) {
+    copy() {
+        const span = new Span(this);
+        span.kind = this.kind;
+        span.isReverse = this.isReverse;
+        return span;
+    }
+
+    /* Of the part that bounds apply to. */
+    get isDescending() {
+        return Boolean(this.index?.parts[this.valuesN].descending);
+    }
+
+    get subject() {
+        return `a bound in a search of ${(this.index ?? this.rows.type).name}`;
+    }
+}
+
+function checkPartsN(index, partsN) {
     if (index && partsN > index.parts.length)
         throw new TypeError(`the key of ${index.name} has only ${index.parts.length} parts`);
 }
 
-/* Excludes the keys on one side of `part`, which is an encoded value of the next part. */
-function cut(span, part, isLower, isInclusive) {
-    const key = span.start + part;
-    if (isLower !== isNextDescending(span))
-        return { ...span, low: max(span.low, isInclusive ? key : endOf(key)) };
-    return { ...span, high: min(span.high, isInclusive ? endOf(key) : key) };
+/* The range of the keys that have the values of the search, and then a part that is not null. */
+function rangeWithoutNull({ start, isDescending }) {
+    const nulls = start + encodePart(null, isDescending);
+    return isDescending ? [`${start}\0`, nulls] : [endOf(nulls), endOf(start)];
 }
 
-const withoutNull = (span) => cut(span, encodePart(null, isNextDescending(span)), true, false);
-
 function bound(span, value, isLower, isInclusive) {
-    checkPartsN(span, span.valuesN + 1);
-    return at(`a bound in a search of ${typeOf(span).name}`, () => {
+    checkPartsN(span.index, span.valuesN + 1);
+    const part = at(span.subject, () => {
         if (value === undefined || value === null)
             throw new Mismatch(`is ${value}. To search without this bound, do not call its method`);
-        const part = encodePart(value, isNextDescending(span));
-        const kind = kindOf(part, isNextDescending(span));
-        if (span.kind && span.kind.name !== kind.name)
-            throw new Mismatch(`is ${kind.name}, but the other bound is ${span.kind.name}`);
-        return { ...cut(withoutNull(span), part, isLower, isInclusive), kind };
+        return encodePart(value, span.isDescending);
+    });
+    const kind = kindOf(part, span.isDescending);
+    if (span.kind && span.kind !== kind)
+        throw new Mismatch(`is ${kind.name}, but the other bound is ${span.kind.name}`).at(
+            span.subject,
+        );
+    // Only values of the same kind can be within the bound. That also excludes null.
+    let [low, high] = [span.start + kind.low, span.start + kind.high];
+    const key = span.start + part;
+    if (isLower !== span.isDescending) low = isInclusive ? key : endOf(key);
+    else high = isInclusive ? endOf(key) : key;
+    return Object.assign(span.copy(), {
+        kind,
+        low: max(span.low, low),
+        high: min(span.high, high),
     });
 }
 
-/* All numbers sort before all Dates, for example. So a bound of another kind than the stored values
- * would select all rows or none. */
+/* All numbers sort before all Dates, for example, which says nothing about their meaning. So a bound
+ * cannot decide whether a row with a value of another kind is meant. */
 function checkKind(span) {
     const { rows, index, start, kind } = span;
-    const all = withoutNull({ ...span, low: `${start}\0`, high: endOf(start) });
-    const [below, above] = [
-        [all.low, start + kind.low],
-        [start + kind.high, all.high],
-    ];
-    const others = [below, above].find(([low, high]) => rows.call.store.count(low, high) > 0);
-    if (!others) return;
-    const [[key, row]] = rows.scan(index, ...others, false);
-    const { name } = kindOf(key.slice(start.length), isNextDescending(span));
+    const { store } = rows.call;
+    const [low, high] = rangeWithoutNull(span);
+    const [kindLow, kindHigh] = [start + kind.low, start + kind.high];
+    const hasLower = store.count(low, kindLow) > 0;
+    if (!hasLower && store.count(kindHigh, high) === 0) return;
+    const [[key, row]] = rows.scan(index, hasLower ? low : kindHigh, high, false);
+    const { name } = kindOf(key.slice(start.length), span.isDescending);
     throw new Mismatch(
         `is ${kind.name}, but ${rows.nameOf(row)} has ${name} there. A bound and the stored ` +
             "values must have the same type",
-    ).at(`a bound in a search of ${typeOf(span).name}`);
+    ).at(span.subject);
 }
 
-/* Prepares the store for reading the span, and returns the range of its keys. */
+/* Prepares the store for reading the span, and returns the end of its range. */
 function prepare(span) {
     span.rows.sync(span.index);
     if (span.kind) checkKind(span);
-    return [span.low, max(span.low, span.high)];
+    return max(span.low, span.high);
 }
 
-const scan = (span) => span.rows.scan(span.index, ...prepare(span), span.isReverse);
+const scan = (span) => span.rows.scan(span.index, span.low, prepare(span), span.isReverse);
 
 /* A cursor comes from outside too. Whatever it contains, it can only make the span smaller. */
 function after(span, cursor) {
@@ -93,8 +117,10 @@ function after(span, cursor) {
     if (typeof cursor !== "string" || !/^[\w-]*$/.test(cursor))
         throw new Refused(BAD_CURSOR, "this is not a cursor from page()");
     const key = span.base + Buffer.from(cursor, "base64url").toString("latin1");
-    if (span.isReverse) return { ...span, high: min(span.high, key) };
-    return { ...span, low: max(span.low, `${key}\0`) };
+    const rest = span.copy();
+    if (span.isReverse) rest.high = min(span.high, key);
+    else rest.low = max(span.low, `${key}\0`);
+    return rest;
 }
 
 class View {
@@ -111,7 +137,7 @@ class View {
     }
 
     get size() {
-        return this.#span.rows.call.store.count(...prepare(this.#span));
+        return this.#span.rows.call.store.count(this.#span.low, prepare(this.#span));
     }
 
     first() {
@@ -161,7 +187,7 @@ class Range extends View {
     }
 
     reverse() {
-        return new Range({ ...this.#span, isReverse: !this.#span.isReverse });
+        return new Range(Object.assign(this.#span.copy(), { isReverse: !this.#span.isReverse }));
     }
 
     keys() {
@@ -226,11 +252,11 @@ class Sorted {
             return encodePart(value, index?.parts[i]?.descending);
         };
         const parts = at(`a value in a search of ${this.#name}`, () => values.map(encode));
-        checkPartsN({ index }, values.length);
+        checkPartsN(index, values.length);
         const base = this.#base();
         const start = base + parts.join("");
         const [low, high] = [start, endOf(start)];
-        return new Range({ rows, index, base, start, valuesN: values.length, low, high });
+        return new Range(new Span({ rows, index, base, start, valuesN: values.length, low, high }));
     }
 
     #base() {

@@ -19,11 +19,10 @@ IMMUTABLE = frozenset({type(None), bool, int, float, str, *(k.cls for k in TEXT_
 
 
 def is_constant(item: object) -> bool:
-    """A scalar, a class, a function, a member of an enum, or an empty tuple or frozenset."""
-    cls = type(item)
-    if cls in IMMUTABLE or isinstance(item, (type, types.FunctionType, enum.Enum)):
+    """A class, a function, a member of an enum, or an empty tuple or frozenset."""
+    if isinstance(item, (type, types.FunctionType, enum.Enum)):
         return True
-    return cls in (tuple, frozenset) and not item
+    return type(item) in (tuple, frozenset) and not item
 
 
 def reference_counts(objects: list[object]) -> list[int]:
@@ -48,7 +47,7 @@ def private_ids(objects: list[object], also_held: typing.Container[int]) -> list
     The list must be the only reference of the caller, apart from that of the owner."""
     ids: list[int] = []
     while objects:
-        objects[:] = [item for item in objects if not is_constant(item)]
+        objects[:] = [o for o in objects if type(o) not in IMMUTABLE and not is_constant(o)]
         if not have_one_owner(objects, also_held):
             return None
         ids += map(id, objects)

@@ -144,7 +144,7 @@ class Rows:
 
     def sync(self, index: IndexType | None) -> None:
         """Updates the keys of the table, or those of an index, to match the command's changes."""
-        if not self._is_writable:
+        if not self._rows:
             return
         self._unfinished_n += 1
         if index:
