@@ -142,6 +142,7 @@ export const SERVICE_RULES = {
     peers: TEXT,
     keyFile: TEXT,
     replica: FLAG,
+    runTimeout: RULES.timeout,
     readyTimeout: whole(1, 2 ** 31 - 1, "milliseconds"),
     key: [isKey, "a string of 1 to 255 characters"],
 };

@@ -58,6 +58,9 @@
     X(is_locked, isLocked) /* fd, byte */                                                          \
     /* reachable.c */                                                                              \
     X(keep_reachable, keepReachable) /* array, gc, anything that must stay alive */                \
+    /* watchdog.c */                                                                               \
+    X(new_watchdog, newWatchdog)                                                                   \
+    X(run_watched, runWatched) /* watchdog, run, interruptMs, fatalMs */                           \
     /* jobs.c */                                                                                   \
     X(reload, reload)                          /* handle, call, options, peer */                   \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \

@@ -68,6 +68,11 @@ export function runningCommand(caller) {
     throw new Error(`a query cannot call ${caller}(). Only a command can`);
 }
 
+/* Does the cleanup that an interruption has skipped. */
+export function abandonContext() {
+    current = undefined;
+}
+
 export function withContext(call, stamp, run) {
     const outer = current;
     current = { call, stamp };

@@ -10,8 +10,8 @@ import { CODE_FAILED, MeshError, Refused, STATUS, printError } from "../errors.j
 import { CANNOT_APPLY } from "../log.js";
 import * as admin from "./admin.js";
 import { Catalog, readSchema } from "./catalog.js";
-import { withContext } from "./context.js";
-import { BLOCKING_MS_MAX, runWithin } from "./deadline.js";
+import { abandonContext, withContext } from "./context.js";
+import { BLOCKING_MS_MAX, Quarantine, TimeoutError, runCall, runWithin } from "./deadline.js";
 import { IMPORTING, isSame, merge, perform } from "./deploy.js";
 import { HEADER_BYTES_MAX, addOutcome, findOutcome, hashOf } from "./idempotency.js";
 import { REVISION, SCHEMA, VALUE_BYTES_MAX } from "./layout.js";
@@ -36,9 +36,11 @@ const FORM = {
     code: MALFORMED,
     reply: 'a call is JSON of the form {"call": "name", "args": {...}}',
 };
-const ANSWER_MS = 300; // of a step's timeout, reserved for reporting an interruption
+const RUN_MS_MIN = 100; // a command that has waited for most of its timeout still gets this long
+const ANSWER_MS = 300; // at most this much of a timeout is reserved for reporting an interruption
 const NAME_CHARACTERS_MAX = 100;
 const TEXT_CHARACTERS_MAX = 1000;
+const REMEDY = "Split the work into smaller calls, or raise `runTimeout` of open()";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -100,23 +102,29 @@ export function timerOutcome(claim, { code, reply }) {
     return work.outcomeOf(claim, code === NOT_YET ? work.POSTPONED : work.FAILED, reply);
 }
 
-/* Runs one call at a time. onFailure(name, error) gets each unexpected exception. */
+/* Runs one call at a time. onFailure(name, error) gets each unexpected exception. Without
+ * `runTimeout`, no command or query is interrupted. */
 export class Executor {
     /* Of the schema, as the last call saw it. */
     revision;
     /* Gets the milliseconds until new work is due. That work has not committed yet. */
     onDue = () => {};
     #onFailure;
+    #runTimeout;
+    #quarantine;
+    #call; // while its method runs
     /* Only this process can have its leader run a step. No client knows the secret. */
     #secret = randomBytes(16).toString("hex");
     #catalog;
     #whyNotYet;
     #warnedBytes = new Map();
 
-    constructor(definition, onFailure) {
+    constructor(definition, onFailure, runTimeout = undefined) {
         this.definition = definition;
         this.counters = new Counters(definition);
         this.#onFailure = onFailure;
+        this.#runTimeout = runTimeout;
+        this.#quarantine = runTimeout && new Quarantine(runTimeout);
         this.#whyNotYet = `${definition.name} is starting`;
     }
 
@@ -129,7 +137,7 @@ export class Executor {
     execute(body, store, stamp) {
         const [message, rounded] = parse(body);
         if (isCall(message, COMMAND_MEMBERS))
-            return this.#counted(message.call, true, () =>
+            return this.#limited(message.call, body, store, stamp, () =>
                 this.#command(message, rounded, store, stamp),
             );
         if (admin.isRequest(message))
@@ -163,7 +171,7 @@ export class Executor {
                 success(admin.answer(message, store, this.definition)),
             );
         if (!isCall(message, QUERY_MEMBERS)) return FORM;
-        return this.#counted(message.call, false, () => {
+        return this.#limited(message.call, body, store, undefined, () => {
             const { call: name } = message;
             const catalog = this.#currentCatalog(store);
             const isElsewhere = () =>
@@ -178,9 +186,45 @@ export class Executor {
         });
     }
 
-    #counted(name, isCommand, run) {
+    /* Runs a caller's command or query within its time. A query has no `stamp`. The limit includes
+     * the handling of an exception, whose getters are also code of the program. */
+    #limited(name, body, store, stamp, run) {
+        const [isCommand, limitMs] = [stamp !== undefined, this.#runTimeout];
+        const attempt = () => this.#attempt(name, isCommand, run);
+        if (!limitMs) return this.#counted(name, isCommand, attempt);
+        const leftMs = stamp?.timeoutMs ?? Infinity;
+        const callerMs = Math.max(RUN_MS_MIN, leftMs - Math.min(ANSWER_MS, leftMs / 4));
+        const ms = Math.min(limitMs, callerMs);
+        return this.#counted(name, isCommand, () => {
+            if (!isCommand && this.#quarantine.has(body)) return this.#quarantined(name);
+            const outcome = runCall(ms, limitMs, attempt);
+            if (!isCommand) this.#quarantine.record(body, outcome === undefined);
+            return outcome ?? this.#interrupted(name, isCommand, store, ms);
+        });
+    }
+
+    #quarantined(name) {
+        const reply =
+            `${name} has failed: it was interrupted twice in a row with these arguments, so this ` +
+            `replica does not run it for ${this.#quarantine.ms / 1000} s. ${REMEDY}`;
+        return { code: CODE_FAILED, reply };
+    }
+
+    #interrupted(name, isCommand, store, ms) {
+        abandonContext();
+        this.#call?.end();
+        this.#call = undefined;
+        store.fail();
+        const why =
+            ms < this.#runTimeout
+                ? `it was interrupted at its deadline, after ${(ms / 1000).toFixed(1)} s`
+                : `it was interrupted after ${ms / 1000} s, the service's limit. ${REMEDY}`;
+        return this.#failure(name, isCommand, new TimeoutError(why), why);
+    }
+
+    #counted(name, isCommand, attempt) {
         const startedAt = performance.now();
-        const outcome = this.#attempt(name, isCommand, run);
+        const outcome = attempt();
         const { code } = outcome;
         if (code === NOT_YET || code === CANNOT_APPLY) return outcome;
         const hasFailed = code < 0 || code === CODE_FAILED;
@@ -200,9 +244,8 @@ export class Executor {
         }
     }
 
-    #failure(name, isCommand, error) {
+    #failure(name, isCommand, error, why = textOf(error)) {
         this.#onFailure(name, error);
-        const why = textOf(error);
         const text = `${name} has failed${isCommand ? ", and nothing was changed" : ""}: ${why}`;
         return { code: CODE_FAILED, reply: text.slice(0, TEXT_CHARACTERS_MAX) };
     }
@@ -294,6 +337,7 @@ export class Executor {
 
     /* A query has no `stamp`. */
     #run(method, call, stamp = undefined) {
+        this.#call = call;
         try {
             const result = withContext(call, stamp, () => method(call.state));
             // A promise is refused below, and its rejection must not end the process.
@@ -312,6 +356,7 @@ export class Executor {
             return reply;
         } finally {
             call.end();
+            this.#call = undefined;
         }
     }
 
@@ -358,7 +403,8 @@ export class Executor {
         const item = work.find(store, id);
         if (item?.serial !== serial || item.state !== work.RUNNING) return success(true);
         if (stamp.timeoutMs < BLOCKING_MS_MAX + ANSWER_MS) return success(false);
-        return this.#counted(item.name, true, () => this.#runTimer(item, store, stamp));
+        const run = () => this.#runTimer(item, store, stamp);
+        return this.#counted(item.name, true, () => this.#attempt(item.name, true, run));
     }
 
     #runTimer(item, store, stamp) {
@@ -403,7 +449,7 @@ export class Executor {
     #storedCatalog(store) {
         const revision = store.get(REVISION);
         if (revision !== this.revision) {
-            this.#catalog = undefined;
+            this.#catalog = this.revision = undefined; // in case the call is interrupted
             this.#whyNotYet = `this release of ${this.definition.name} is starting`;
             const schema = readSchema(store);
             try {

@@ -495,6 +495,10 @@ export interface OpenOptions {
     program?: string;
     /** The size limit of the state, in bytes. The default is a fifth of the memory. */
     recordsBytesMax?: number;
+    /** How many milliseconds a command or query may run at this replica, whatever its caller's
+     * timeout. It is then interrupted, and fails. The default is 10,000, and the maximum is
+     * 300,000. */
+    runTimeout?: number;
     /** If true, this replica runs no timers or tasks. Set it at every replica, because any replica
      * may become the leader. The default is `$ZMQNET_PAUSED`. */
     paused?: boolean;
@@ -630,14 +634,16 @@ export function open<Commands extends Methods, Queries extends Methods>(
     options?: OpenOptions,
 ): Promise<Service<Definition<Commands, Queries>>>;
 
-/** The options of {@link openAll}. `program`, `replace`, `restore`, `recordsBytesMax` and `paused`
- * may also be objects that are keyed by service name, as in `restore: { Rota: "rota.backup" }`. */
+/** The options of {@link openAll}. `program`, `replace`, `restore`, `recordsBytesMax`,
+ * `runTimeout` and `paused` may also be objects that are keyed by service name, as in
+ * `restore: { Rota: "rota.backup" }`. */
 export type OpenAllOptions = {
     [Name in keyof OpenOptions]: Name extends
         | "program"
         | "replace"
         | "restore"
         | "recordsBytesMax"
+        | "runTimeout"
         | "paused"
         ? OpenOptions[Name] | Record<string, OpenOptions[Name]>
         : OpenOptions[Name];

@@ -19,6 +19,7 @@ const OPTIONS = [
     "replica",
     "timeout",
     "readyTimeout",
+    "runTimeout",
     "listen",
     "http",
     "httpToken",
@@ -32,12 +33,13 @@ const OPTIONS = [
     "stopSnapshotTimeout",
 ];
 /* These may also be objects, with a value for some of the services. */
-const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "paused"];
+const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "runTimeout", "paused"];
 /* zmqnet-service sets this environment variable, so it also reaches the program's threads and child
  * processes. In the main thread, the global symbol with this name has a replacement for openAll().
  * A variable of this module would not do, because the program may use its CommonJS copy. */
 export const TOOL = "ZMQNET_IN_TOOL";
 const TIMEOUT_MS = 10000;
+const RUN_TIMEOUT_MS = 10000;
 /* Before 18.18 and 20.4, Node.js has no name for it. */
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
 
@@ -89,6 +91,7 @@ export function hostedOf(definitions, given = {}) {
             restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
             restoreAsCopy: options.restoreAsCopy ?? flag("ZMQNET_RESTORE_AS_COPY"),
             recordsBytesMax: options.recordsBytesMax,
+            runTimeout: options.runTimeout ?? RUN_TIMEOUT_MS,
             isPaused: options.paused ?? flag("ZMQNET_PAUSED"),
         };
     });

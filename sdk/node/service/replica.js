@@ -183,8 +183,10 @@ class RunningService {
         this.name = hosted.program;
         this.#hosted = hosted;
         this.#release = release;
-        this.#executor = new Executor(hosted.definition, (name, error) =>
-            printError(`${hosted.definition.name}: ${name} has failed:`, error),
+        this.#executor = new Executor(
+            hosted.definition,
+            (name, error) => printError(`${hosted.definition.name}: ${name} has failed:`, error),
+            hosted.runTimeout,
         );
     }
 

@@ -34,6 +34,7 @@ function check(status) {
 export class LogStore {
     #native;
     #log;
+    #commitsRefusal = false;
 
     constructor(native, log) {
         this.#native = native;
@@ -75,7 +76,14 @@ export class LogStore {
 
     /* Takes back all writes so far. Later writes commit even though the call is refused. */
     refuseButCommit() {
+        this.#commitsRefusal = true;
         check(addon.txnRefuseButCommit(this.#live, this.#log));
+    }
+
+    /* Takes back the writes that refuseButCommit() would commit. To the library, a failure is a
+     * refusal too, and an interruption may have left those writes incomplete. */
+    fail() {
+        if (this.#commitsRefusal) this.refuseButCommit();
     }
 }
 

@@ -6,7 +6,7 @@
  * another worker or by its supervisor, and its attempt counts as lost.
  */
 import { createRequire } from "node:module";
-import { Worker } from "node:worker_threads";
+import { Worker, isMainThread } from "node:worker_threads";
 import { printError } from "../errors.js";
 
 const OVERDUE_SECONDS = 15;
@@ -43,10 +43,15 @@ const publish = () => Atomics.store(shared, DEADLINE, deadlines.length && Math.m
 
 /* A breakpoint also stops the event loop. Node.js may be built without the module. */
 const inspector = process.features.inspector && createRequire("/")("node:inspector");
+/* A worker thread cannot see the inspector of its process, but it can see the option. */
+const isInspectedWorker =
+    !isMainThread &&
+    /--inspect(-brk|-wait)?(=| |$)/.test([...process.execArgv, process.env.NODE_OPTIONS].join(" "));
+export const hasDebugger = () => isInspectedWorker || Boolean(inspector && inspector.url());
 
 /* Watches an attempt that has a timeout of `ms`. Call the result once, when the attempt ends. */
 export function watchAttempt(ms) {
-    if (inspector && inspector.url()) return () => {};
+    if (hasDebugger()) return () => {};
     if (!thread) {
         thread = new Worker(THREAD, { eval: true, workerData: shared, execArgv: [], env: {} });
         thread.on("error", (error) => printError("the watchdog has failed:", error)).unref();
@@ -60,7 +65,8 @@ export function watchAttempt(ms) {
     };
 }
 
-/* A migration or a client's call may block the event loop for long, while a task only waits. */
+/* A migration, a command or a query may block the event loop for longer than the timeout of a task
+ * that only waits. Commands and queries have their own limit, in deadline.js. */
 export function withExcuse(isExcused, run) {
     const before = Atomics.exchange(shared, IS_EXCUSED, Number(isExcused));
     try {

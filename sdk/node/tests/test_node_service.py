@@ -433,3 +433,13 @@ def test_both_languages_have_the_same_records():
             "jobs_after_python.mjs",
         )
         assert run_python("0") == ["[1] [1, 3, 4, 2]"]
+
+
+@pytest.mark.limit(90)
+def test_an_interruption_leaves_nothing_behind_in_any_thread():
+    nodejs.run_alone("interrupted.mjs")
+
+
+def test_no_call_is_interrupted_under_a_debugger():
+    with Mesh(1, run=0) as mesh:
+        assert mesh.spawn("node", "--inspect=0", nodejs.program("debugged.mjs")).wait(60) == 0

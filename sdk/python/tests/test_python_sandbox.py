@@ -777,7 +777,7 @@ def test_the_watchdog_interrupts_a_call_and_no_later_one(catches):
             if not catches:
                 raise
 
-    watchdog = Watchdog()
+    watchdog = Watchdog(3600)
     for _ in range(3):
         with pytest.raises(DeadlineExceeded):
             watchdog.run(0, spin)

@@ -327,19 +327,26 @@ decimal.getcontext().rounding = decimal.ROUND_HALF_UP
 )
 
 
-@pytest.mark.parametrize(
-    "code",
-    ["while True: pass", "while True:\n try: [0 for _ in range(999)]\n except Exception: pass"],
-)
-def test_a_command_that_runs_past_its_deadline_is_interrupted(code):
+@pytest.mark.limit(120)
+def test_a_command_that_catches_its_interruption_ends_the_process_unless_it_is_in_a_debugger():
+    stubborn = "import select\nwhile True:\n try:\n  while True: select.select([], [], [], 1)\n except BaseException: pass"
     with Mesh(run=0) as mesh:
-        program = Program(mesh, UNRULY)
-        # On a busy machine the caller may give up before the answer arrives.
-        assert re.match(
-            "Failed run has failed, and nothing was changed: it was interrupted at its deadline|Unknown",
-            program(f"shop.using(timeout=4).call(Shop.run, {code!r})"),
-        )
-        assert program("shop.call(Shop.add, 'tea')") == "1"
+        debugged, ended = [
+            Program(mesh, UNRULY, f"run_timeout={i}, data_dir='data{i}'") for i in (1, 3)
+        ]
+        for program in debugged, ended:
+            assert program("shop.call(Shop.add, 'tea')") == "1"
+        debugger = "import os, pdb; pdb.Pdb(stdin=open(os.pipe()[0])).set_trace()\nresult = 1"
+        debugged.proc.write(f"shop.call(Shop.run, {debugger!r})\n")
+        ended.proc.write(f"shop.call(Shop.run, {stubborn!r})\n")
+        assert ended.proc.wait(60) < 0 and ended.proc.err.matching("cannot be interrupted")
+        assert debugged.proc.code is None
+
+
+def test_the_traceback_of_an_interruption_is_logged():
+    with Mesh(run=0) as mesh:
+        program = Program(mesh, UNRULY, "run_timeout=1")
+        assert "interrupted" in program("shop.call(Shop.run, 'while True: pass')")
         wait_until(lambda: program.proc.err.matching("DeadlineExceeded"), 10, "the traceback")
 
 

@@ -52,12 +52,12 @@ nodes: weakref.WeakSet[Node] = weakref.WeakSet()
 closers: set[Thread] = set()  # of clients
 
 
-def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S) -> int:
+def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S, name: str = "timeout") -> int:
     """None is 0, the library's default."""
     if seconds is None:
         return 0
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= max_s:
-        raise ValueError(f"`timeout` must be above 0 and at most {max_s} seconds, not {seconds!r}")
+        raise ValueError(f"`{name}` must be above 0 and at most {max_s} seconds, not {seconds!r}")
     return int(1000 * seconds) or 1
 
 

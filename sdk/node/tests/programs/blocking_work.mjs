@@ -26,7 +26,7 @@ const s = await open(
             wait: { timeout: 3000, attempts: 1, run: () => new Promise(() => (hasStarted = true)) },
         },
     }),
-    { timeout: 120000, dataDir: process.argv[2] },
+    { timeout: 120000, runTimeout: 120000, dataDir: process.argv[2] },
 );
 await within(
     s,

@@ -8,6 +8,7 @@ import contextvars
 import decimal
 import functools
 import hmac
+import math
 import queue
 import secrets
 import time
@@ -22,7 +23,7 @@ from .._threads import Mailbox
 from ..results import CODE_MAX, Refused, refusal_of
 from . import admin, deploy, idempotency, layout, work
 from .catalog import Catalog, read_schema
-from .deadline import DeadlineExceeded, Detached, Watchdog
+from .deadline import DeadlineExceeded, Detached, Quarantine, Watchdog
 from .definition import Definition, Signature
 from .idempotency import KEY_MAX, Outcome
 from .methods import Stamp
@@ -43,11 +44,18 @@ SCHEMA_QUERY = b'{"schema":null}'
 QUERY_MEMBERS = frozenset({"call", "args", "optional"})
 COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
 FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
-QUERY_SECONDS = 10.0
+ADMIN_QUERY_SECONDS = 10.0
 TIMER_SECONDS = 5.0  # half of the default timeout of the calls that wait meanwhile
 RUN_SECONDS_MIN = 0.1  # a command that has waited for most of its timeout still gets this long
 ANSWER_SECONDS = 0.3  # at most this much of the timeout is reserved for reporting the interruption
 TEXT_CHARACTERS_MAX = 1000
+AT_DEADLINE = "it was interrupted at its deadline, after {:.1f} s"
+REMEDY = "Split the work into smaller calls, or raise `run_timeout` of open()"
+AT_LIMIT = "it was interrupted after {:g} s, the service's limit. " + REMEDY
+QUARANTINED = (
+    "{} has failed: it was interrupted twice in a row with these arguments, so this replica does "
+    "not run it for {:g} s. " + REMEDY
+)
 
 Reply = tuple[int, bytes]  # with its code, which is 0 for a result
 
@@ -75,6 +83,8 @@ class Executor:
         self._classes = StateClass(definition)
         self._context = context
         self._watchdog = watchdog
+        self._limit_seconds = watchdog.limit_seconds if watchdog else math.inf
+        self._quarantine = Quarantine(self._limit_seconds)
         self._catalog: Catalog | None = None
         self._why_not_yet = f"{definition.name} is starting"
 
@@ -87,7 +97,7 @@ class Executor:
         if is_call(message, COMMAND_MEMBERS):
             run = self._run_once if "key" in message else self._command
             name, since = message["call"], time.monotonic()
-            reply = self._attempt(name, seconds, run, message, store, stamp)
+            reply, _ = self._limited(seconds, run, message, store, stamp)
             return self._count("command", name, since, reply)
         if admin.is_request(message):
             return self._attempt("the request", seconds, self._administer, message, store, stamp)
@@ -106,11 +116,17 @@ class Executor:
             return 0, store.get(layout.SCHEMA) or b"null"
         if is_call(message, QUERY_MEMBERS):
             name, since = message["call"], time.monotonic()
-            reply = self._attempt(name, QUERY_SECONDS, self._query, message, store, None)
+            if body in self._quarantine:
+                reply = FAILED, QUARANTINED.format(name, self._quarantine.seconds).encode()
+            else:
+                reply, was_interrupted = self._limited(math.inf, self._query, message, store, None)
+                self._quarantine.record(body, was_interrupted)
             return self._count("query", name, since, reply)
         if not admin.is_request(message):
             return MALFORMED, FORM.encode()
-        return self._attempt("the request", QUERY_SECONDS, self._administer, message, store, None)
+        return self._attempt(
+            "the request", ADMIN_QUERY_SECONDS, self._administer, message, store, None
+        )
 
     def begin_query(self, store: Store) -> Call:
         """For a tool that reads the state directly."""
@@ -124,6 +140,38 @@ class Executor:
             has_failed = code < 0 or code == FAILED
             self.counters.add(kind, name, time.monotonic() - since, has_failed, 0 < code < FAILED)
         return reply
+
+    def _limited(
+        self,
+        caller_seconds: float,
+        run: typing.Callable[..., Reply],
+        message: Json,
+        store: Store,
+        stamp: Stamp | None,
+    ) -> tuple[Reply, bool]:
+        """Runs a caller's command or query within its time, and also returns whether it was
+        interrupted. The limit includes the handling of an exception, whose __str__() is also code
+        of the program."""
+        name, is_command, watchdog = message["call"], stamp is not None, self._watchdog
+        seconds = min(caller_seconds, self._limit_seconds)
+
+        def attempt() -> Reply:
+            try:
+                return self._context.copy().run(run, message, store, stamp)
+            except DeadlineExceeded:
+                raise
+            except BaseException as error:  # also sys.exit(), which could only end this thread
+                store.fail()
+                return self._reply_to(name, error, seconds, is_command)
+
+        try:
+            reply = watchdog.run(seconds, attempt, is_call=True) if watchdog else attempt()
+            return reply, False
+        except DeadlineExceeded as error:
+            store.fail()
+            error.__context__ = None  # which may be the exception that cannot be printed
+            why = AT_DEADLINE if seconds == caller_seconds else AT_LIMIT
+            return self._failure(name, error, why.format(seconds), is_command), True
 
     def _attempt(
         self,
@@ -150,13 +198,11 @@ class Executor:
             return error.status, b""
         if isinstance(error, KeyboardInterrupt) and not self._watchdog:
             raise error
-        return refusal(error) or self._failure(name, error, seconds, is_command)
-
-    def _failure(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
         if isinstance(error, DeadlineExceeded):
-            why = f"it was interrupted at its deadline, after {seconds:.1f} s"
-        else:
-            why = text_of(error)
+            return self._failure(name, error, AT_DEADLINE.format(seconds), is_command)
+        return refusal(error) or self._failure(name, error, text_of(error), is_command)
+
+    def _failure(self, name: str, error: BaseException, why: str, is_command: bool) -> Reply:
         if self._watchdog:
             logger.error("%s: %s has failed", self.definition.name, name, exc_info=error)
         else:

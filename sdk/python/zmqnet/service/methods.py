@@ -102,7 +102,7 @@ def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S,
 
 def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]:
     """Marks a method that only reads the state. It runs at any one replica, and sees every command
-    that was acknowledged before the call. It is interrupted after 10 seconds."""
+    that was acknowledged before the call. It is interrupted after `run_timeout` of open()."""
     return QueryMethod(function)
 
 

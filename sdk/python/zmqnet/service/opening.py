@@ -26,6 +26,7 @@ from .replica import Hosted, Settings
 Options = dict[str, typing.Any]
 
 TIMEOUT_SECONDS = 10.0
+RUN_TIMEOUT_SECONDS = 10.0
 NAME_MAX = 64
 NO_NAME = (
     "%s is starting as a new service in %s, and ignores ./peers.json. To run one of the replicas "
@@ -58,6 +59,7 @@ def open(
     replica: bool = True,
     timeout: float = TIMEOUT_SECONDS,
     ready_timeout: float | None = None,
+    run_timeout: float | None = None,
     program: str | None = None,
     listen: str | None = None,
     http: str | None = None,
@@ -90,6 +92,9 @@ def open(
     timeout            How many seconds a call may take, including its retries. The maximum is 300.
     ready_timeout      How many seconds to wait for the service to become ready. By default there is
                        no limit.
+    run_timeout        How many seconds a command or query may run at this replica, whatever its
+                       caller's timeout. It is then interrupted, and fails. The default is 10, and
+                       the maximum is 300.
     program            The name of the service and of its log. The default is the name of the class.
                        If you rename the class, pass its old name here.
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
@@ -126,9 +131,10 @@ def open_all(*services: type, **options: typing.Any) -> Services:
         jobs, rota = zmqnet.open_all(Jobs, Rota)
 
     The options, the waiting and the errors are those of open(). `program`, `replace`, `restore`,
-    `records_bytes_max` and `paused` may also be dicts with a value for some of the classes, as in
-    `restore={Rota: "rota.backup"}`. The default `data_dir` is named after the first service, unless
-    the directory of another one exists. Closing one of the services closes all of them."""
+    `records_bytes_max`, `run_timeout` and `paused` may also be dicts with a value for some of the
+    classes, as in `restore={Rota: "rota.backup"}`. The default `data_dir` is named after the first
+    service, unless the directory of another one exists. Closing one of the services closes all of
+    them."""
     for name in options.keys() - DEFAULTS.keys():
         raise TypeError(f"open_all() has no option {name!r}. Its options are those of open()")
     if not services:
@@ -262,6 +268,7 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
     program = own("program") or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
     if (own("records_bytes_max") or 0) < 0:
         raise ValueError("`records_bytes_max` must be a positive number of bytes")
+    to_ms(own("run_timeout"), name="run_timeout")
     return Hosted(
         definition,
         program,
@@ -269,6 +276,7 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
         restore=path_of(own("restore"), "ZMQNET_RESTORE"),
         restore_as_copy=flag_of(options["restore_as_copy"], "ZMQNET_RESTORE_AS_COPY"),
         records_bytes_max=own("records_bytes_max") or 0,
+        run_timeout=own("run_timeout") or RUN_TIMEOUT_SECONDS,
         is_paused=flag_of(own("paused"), "ZMQNET_PAUSED"),
     )
 

@@ -74,6 +74,7 @@ class Hosted:
     restore: pathlib.Path | None
     restore_as_copy: bool
     records_bytes_max: int
+    run_timeout: float
     is_paused: bool
     client: Client = dataclasses.field(init=False)
     caller: object = None  # the Service through which its tasks make calls
@@ -302,7 +303,7 @@ class RunningService:
         self._reviewed: tuple[bytes | None, float] = (None, 0.0)  # the revision, and the time
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
         self._backlog: list[Json] = []  # as last read
-        self.watchdog = Watchdog()
+        self.watchdog = Watchdog(hosted.run_timeout)
         try:
             self._executor = Executor(hosted.definition, context, self.watchdog)
         except BaseException:

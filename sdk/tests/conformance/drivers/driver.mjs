@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The driver of the package for Node.js. ../README.md describes its requests and instructions. */
+import { execFileSync } from "node:child_process";
 import { createInterface } from "node:readline";
 import { Refused, index, open, service, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
@@ -83,6 +84,12 @@ function interpreter(state) {
         search: (name, values, bounds) => search(state[name], values, bounds),
         first_of: (name, ...values) => state[name].first(...values),
         count_of: (name, ...values) => state[name].count(...values),
+        block: () => void execFileSync("tail", ["-f", "/dev/null", `--pid=${process.pid}`]),
+        backtrack: () => /(a+)+b/.test("a".repeat(100)),
+        stop: () => void process.kill(process.pid, "SIGSTOP"),
+        raise_endless() {
+            throw Object.defineProperty(new Error(), "message", { get: () => forms.forever(null) });
+        },
         first: (found) => found.first(),
         count: (found) => found.size,
         keys: (found) => [...found.keys()],
@@ -106,6 +113,9 @@ function interpreter(state) {
                 variables.set(name, i);
                 evaluate(body);
             }
+        },
+        forever(body) {
+            for (;;) evaluate(body);
         },
         when: (a, b, body) => (evaluate(a) === evaluate(b) ? evaluate(body) : null),
         attempt(body) {
@@ -156,6 +166,10 @@ const requests = {
     close: () => handle.close(),
     command: call,
     query: call,
+    async watch({ program }) {
+        for await (const _ of handle.watch.query({ program: JSON.stringify(program) }))
+            console.error("answered");
+    },
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

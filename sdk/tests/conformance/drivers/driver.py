@@ -6,7 +6,10 @@ import dataclasses
 import datetime
 import itertools
 import json
+import re
+import signal
 import sys
+import threading
 import typing
 
 import pydantic
@@ -107,6 +110,15 @@ def assign(owner, name, value):
         setattr(owner, name, value)
 
 
+def raise_endless():
+    class Endless(Exception):
+        def __str__(self):
+            while True:
+                pass
+
+    raise Endless
+
+
 class Interpreter:
     def __init__(self, state, row_types):
         self._variables = variables = {}
@@ -145,6 +157,10 @@ class Interpreter:
             "search": lambda name, values, bounds: source(name).range(*values, **bounds),
             "first_of": lambda name, *values: source(name).first(*values),
             "count_of": lambda name, *values: source(name).count(*values),
+            "block": lambda: threading.Event().wait(),
+            "backtrack": lambda: bool(re.match("(a+)+b", "a" * 100)),
+            "stop": lambda: signal.raise_signal(signal.SIGSTOP),
+            "raise_endless": raise_endless,
             "first": lambda found: found.first(),
             "count": len,
             "keys": lambda found: list(found.keys()),
@@ -175,6 +191,10 @@ class Interpreter:
 
     def _repeat(self, low, high, name, body):
         for self._variables[name] in range(low, high):
+            self.evaluate(body)
+
+    def _forever(self, body):
+        while True:
             self.evaluate(body)
 
     def _when(self, a, b, body):
@@ -210,6 +230,10 @@ class Driver:
 
     def query(self, program, options):
         return self._call(self.service.query, program, options)
+
+    def watch(self, program):
+        for _ in self.handle.watch(self.service.query, json.dumps(program)):
+            print("answered", file=sys.stderr, flush=True)
 
     def _call(self, method, program, options):
         handle = self.handle.using(**options) if options else self.handle
