@@ -14,7 +14,7 @@ const isText = (value) =>
 const isBetween = (value, min, max) => Number.isInteger(value) && min <= value && value <= max;
 const isFunction = (value) => typeof value === "function";
 const isState = (value) => ["apply", "save", "load"].every((name) => isFunction(value?.[name]));
-export const isKey = (value) => typeof value === "string" && /^.{1,255}$/su.test(value);
+export const isKey = (value) => typeof value === "string" && /^\P{Surrogate}{1,255}$/u.test(value);
 
 export class Shards {
     constructor(stateClass) {
@@ -144,7 +144,7 @@ export const SERVICE_RULES = {
     replica: FLAG,
     runTimeout: RULES.timeout,
     readyTimeout: whole(1, 2 ** 31 - 1, "milliseconds"),
-    key: [isKey, "a string of 1 to 255 characters"],
+    key: [isKey, "a string of 1 to 255 characters, without half of a surrogate pair"],
 };
 
 export const TASK_RULES = {

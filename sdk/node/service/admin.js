@@ -89,7 +89,7 @@ function changeWork(request, store, nowUs) {
     const isRetry = request.admin === "retry";
     const state = isRetry ? "suspended" : optional(request, "state", STRING);
     let changedN = 0;
-    for (const id of required(request, "ids", ARRAY)) {
+    for (const id of new Set(required(request, "ids", ARRAY))) {
         const item = typeof id === "string" && work.find(store, id);
         if (!item || (state !== undefined && state !== work.STATE_NAMES[item.state])) continue;
         if (isRetry) work.resume(store, item, nowUs);

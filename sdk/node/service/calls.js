@@ -2,11 +2,11 @@
 /* Commands, queries and watches as functions, on one Client that outlives any replica. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
-import { CODE_FAILED, Failed, Refused, Unknown } from "../errors.js";
+import { CODE_FAILED, Failed, Refused, STATUS, Unknown, errorOf } from "../errors.js";
 import { explain } from "../explain.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
 import { ABORTED, NOT_YET } from "./executor.js";
-import { writeArguments } from "./values.js";
+import { findInexactInteger, roundedInteger, writeArguments } from "./values.js";
 
 const RETRY_MS = 50;
 
@@ -71,9 +71,17 @@ function translate(error) {
     return hasFailed ? new Failed(error.text, error.status, error.receipt) : error;
 }
 
+function valueOf(answer) {
+    const text = String(answer.reply);
+    const integer = findInexactInteger(text);
+    if (!integer) return JSON.parse(text);
+    const { message } = roundedInteger(integer).at("the call has run, but its result");
+    throw errorOf(STATUS.EREPLY, message, answer);
+}
+
 async function resultOf(answer) {
     try {
-        return JSON.parse((await answer).reply);
+        return valueOf(await answer);
     } catch (error) {
         throw translate(error);
     }
@@ -94,8 +102,8 @@ function watch(host, body, options) {
         try {
             const first = await persist(host, "query", body, options, begin);
             if (first.done) return;
-            yield JSON.parse(first.value.reply);
-            for await (const { reply } of answers) yield JSON.parse(reply);
+            yield valueOf(first.value);
+            for await (const answer of answers) yield valueOf(answer);
         } catch (error) {
             throw translate(error);
         }

@@ -8,10 +8,11 @@
 import { createHash } from "node:crypto";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { Refused } from "../errors.js";
+import { checkerOf } from "./foreign.js";
 import { KEY_BYTES_MAX, REVISION, SCHEMA, encodePart, endOf } from "./layout.js";
 import { indexPrefix, tablePrefix } from "./layout.js";
 import { BINARY } from "./store.js";
-import { Mismatch, at, isPlainObject, readStored } from "./values.js";
+import { Mismatch, at, halfPair, hasHalfPair, isPlainObject, readStored } from "./values.js";
 
 export const FORMAT = 1;
 const DUPLICATE = 409; // the code of a refusal by a unique index
@@ -102,9 +103,11 @@ class StoredIndex {
     /* The key of an entry is this, followed by the key of the row. */
     keyOf(values) {
         const encode = ({ order, descending }, i) => {
+            // Not a Mismatch, which would mean that the row has no entry to delete.
             if (order && typeof values[i] === "string")
-                throw new Mismatch(
-                    `is a ${order} of a service in Python, which only Python can sort`,
+                throw new TypeError(
+                    `the index on ${this.columns} of ${this.table} has a ${order}, which only ` +
+                        "Python can sort. First deploy a release in Python without that index",
                 );
             return encodePart(values[i], descending);
         };
@@ -176,12 +179,14 @@ export class Catalog {
     indexesOf = new Map(); // by the stored name of the table
     defaults; // a Map of JSON, by the stored name of an ordinary field
     rowDefaults = new Map(); // for each table, such a Map of the declared fields of its rows
+    #checkers; // by stored name: see checkerOf()
 
     constructor(schema) {
         this.schema = schema;
         this.version = schema.version;
         const textsOf = (fields) => Object.entries(fields).map(([n, f]) => [n, defaultTextOf(f)]);
         this.defaults = new Map(textsOf(schema.fields));
+        this.#checkers = new Map(Object.entries(schema.fields).map(([n, f]) => [n, checkerOf(f)]));
         for (const [name, { type }] of Object.entries(schema.fields))
             if (type[0].kind === "table")
                 this.rowDefaults.set(name, new Map(textsOf(fieldsIn(type[0].item))));
@@ -190,5 +195,21 @@ export class Catalog {
             this.indexes.set(identityOf(stored), index);
             this.indexesOf.set(index.table, [...(this.indexesOf.get(index.table) ?? []), index]);
         }
+    }
+
+    isFromPython(storedName) {
+        return this.#checkers.get(storedName) !== undefined;
+    }
+
+    /* The value of the stored JSON of a field, or of a row or a key in it. Throws Mismatch. */
+    read(storedName, text) {
+        this.#checkers.get(storedName)?.(text);
+        return readStored(text);
+    }
+
+    /* Throws Mismatch unless this JSON may replace `old`. */
+    checkWrite(storedName, text, old = "") {
+        if (hasHalfPair(text) && !hasHalfPair(old)) throw halfPair();
+        this.#checkers.get(storedName)?.(text);
     }
 }

@@ -3,7 +3,7 @@
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { identityOf } from "./catalog.js";
 import { tablePrefix } from "./layout.js";
-import { at, isSchema, stepOf, writeStored } from "./values.js";
+import { at, halfPair, hasHalfPair, isSchema, stepOf, writeStored } from "./values.js";
 
 /* Node.js has no types at run time. */
 export const UNKNOWN = { kind: "unknown" };
@@ -42,7 +42,10 @@ export function index(table, fields, given) {
 
 /* The description of a field for the stored schema. */
 export function describeField(name, value) {
-    const json = JSON.parse(at(name, () => writeStored(value)));
+    const text = at(name, () => writeStored(value));
+    if (hasHalfPair(text)) throw halfPair().at(name);
+    // The schema passes through JSON.stringify(), which writes -0 as 0.
+    const json = JSON.parse(text, (_, item) => (Object.is(item, -0) ? { $number: "-0" } : item));
     return { type: [UNKNOWN], default: json };
 }
 

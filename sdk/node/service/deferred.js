@@ -4,14 +4,14 @@ import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import { isKey } from "../arguments.js";
 import { runningCommand } from "./context.js";
-import { isUnicode, show, writeArguments } from "./values.js";
+import { show, writeArguments } from "./values.js";
 import * as work from "./work.js";
 
 const TIMESTAMP_MS_MIN = 1.5e12; // as a delay, this would be 47 years
 const LATER = "To start a task later, set a timer for a command that enqueues it";
 
 function idOf(key) {
-    if (isKey(key) && isUnicode(key)) return `${work.TIMER}:${key}`;
+    if (isKey(key)) return `${work.TIMER}:${key}`;
     throw new TypeError(
         `the key of a timer must be a string of 1 to 255 whole characters, not ${show(key)}`,
     );

@@ -18,6 +18,7 @@ import { randomBytes } from "node:crypto";
 import { STATUS, errorOf } from "../errors.js";
 import { Catalog, FORMAT, deleteEntries, emptySchema, identityOf, own } from "./catalog.js";
 import { partWithNewDefault, writeSchema } from "./catalog.js";
+import { checkConstants, checkKeys } from "./foreign.js";
 import { canonicalJson } from "./values.js";
 
 const REASON_CHARACTERS_MAX = 400;
@@ -42,6 +43,7 @@ function mergeFields(stored, fields, path) {
                     "which can read the old field with removed()",
             );
         if (now.kind !== "table") return [name, { ...field, ...known }];
+        checkKeys(known, `${path}.${name}`);
         const [row, ...others] = before.item;
         const merged = mergeFields(row.fields ?? {}, now.item[0].fields, `${path}.${name}[]`);
         const item = row.fields ? [{ ...row, fields: merged }, ...others] : before.item;
@@ -68,6 +70,7 @@ export function merge({ name, version, described }, schema) {
                 "If this is another service, give it its own name or data directory. If you have " +
                 "renamed the fields, keep their stored names with `storedAs`",
         );
+    checkConstants(schema.fields);
     return mergeFields(schema.fields, described, name);
 }
 
@@ -216,5 +219,6 @@ export function perform(step, schema, store, migrate) {
         const all = (key) => Object.values(schema.members).map((member) => member[key]);
         schema.failure = { reason: step.reason, runs: all("run"), releases: all("release") };
     }
+    checkConstants(schema.fields); // the step may come from a replica in Python
     writeSchema(store, schema);
 }

@@ -12,13 +12,14 @@ import { CODE_FAILED, MeshError, Refused } from "../errors.js";
 import { BATCH_MS, Catalog, FORMAT, identityOf, own, readSchema } from "./catalog.js";
 import { splitRow, writeSchema } from "./catalog.js";
 import { checkNextMigration, merge } from "./deploy.js";
+import { checkKeys } from "./foreign.js";
 import { HEADER_BYTES_MAX, addOutcome, findOutcome } from "./idempotency.js";
 import * as layout from "./layout.js";
 import { bytesOf, fromBytes, rangeOf, tablePrefix } from "./layout.js";
 import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
 import { Mismatch, at, findRoundedInteger, isPlainObject, isUnicode } from "./values.js";
 import { parseInstant, rawMember, readForeign, show, validateStrictly } from "./values.js";
-import { writeArguments, writeStored } from "./values.js";
+import { halfPair, writeArguments, writeStored } from "./values.js";
 import * as work from "./work.js";
 
 export const CONFLICT = 409;
@@ -254,22 +255,32 @@ export class Loader {
         this.#store.put(key, record);
     }
 
+    /* An export of 0.4.0 may have half of a surrogate pair, which is then not a new one. */
+    #textOf(name, value) {
+        const text = writeStored(value);
+        this.#catalog.checkWrite(name, text, this.#isExport ? text : "");
+        return text;
+    }
+
     #loadField({ name, value }) {
         this.#checkName(name, false);
-        at(name, () => this.#add(layout.FIELD + bytesOf(name), writeStored(readForeign(value))));
+        at(name, () =>
+            this.#add(layout.FIELD + bytesOf(name), this.#textOf(name, readForeign(value))),
+        );
     }
 
     #loadRow({ table, key: keyJson, value }) {
         this.#checkName(table, true);
+        if (!this.#tables.has(table)) checkKeys(this.#catalog.schema.fields[table], table);
         const key = at(`a key of ${table}`, () => readForeign(keyJson));
         const rowKey = encodeKey(key, table);
-        const keyText = writeStored(key);
+        const keyText = at(`a key of ${table}`, () => this.#textOf(table, key));
         at(`${table}[${keyText.slice(0, 100)}]`, () => {
             const row = readForeign(value);
             if (row === undefined) throw new Mismatch("is undefined");
             const rows = this.#isExport ? undefined : this.#tables.get(table);
             fillDefaults(row, rows?.checkStored(writeStored(row), validateStrictly));
-            this.#add(tablePrefix(table) + rowKey, `${keyText}\n${writeStored(row)}`);
+            this.#add(tablePrefix(table) + rowKey, `${keyText}\n${this.#textOf(table, row)}`);
             for (const index of this.#catalog.indexesOf.get(table) ?? [])
                 index.add(this.#store, rowKey, row);
         });
@@ -309,6 +320,7 @@ export class Loader {
             const fits = Buffer.byteLength(reply) + HEADER_BYTES_MAX <= layout.VALUE_BYTES_MAX;
             if (!hasHashes || !fits || code < 0 || code >= CODE_FAILED)
                 throw new Mismatch("does not match the export format");
+            if (!isUnicode(reply)) throw halfPair();
             if (findOutcome(this.#store, key, 0)) throw new Mismatch(TWICE);
         });
         addOutcome(this.#store, key, { timeUs, code, hashes, reply }, 0);
@@ -337,8 +349,8 @@ function idOf(line) {
 }
 
 function parseKey({ key }) {
+    if (!isUnicode(key)) throw halfPair().at('"key"');
     if (!isKey(key)) throw new Mismatch("must have 1 to 255 characters").at('"key"');
-    if (!isUnicode(key)) throw new Mismatch("has half of a surrogate pair").at('"key"');
     return key;
 }
 

@@ -20,7 +20,7 @@ import { NotYet } from "./rows.js";
 import { Call } from "./state.js";
 import { WriteFailed } from "./store.js";
 import { Mismatch, UnknownField, findRoundedInteger, isPlainObject } from "./values.js";
-import { writeArguments, writeResult } from "./values.js";
+import { findInexactInteger, halfPair, isUnicode, writeArguments, writeResult } from "./values.js";
 import * as work from "./work.js";
 
 const MALFORMED = 400;
@@ -48,7 +48,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 function parse(body) {
     try {
         const text = typeof body === "string" ? body : utf8.decode(body);
-        return [JSON.parse(text), findRoundedInteger(text)];
+        return [JSON.parse(text), findInexactInteger(text)];
     } catch {
         return [];
     }
@@ -255,7 +255,10 @@ export class Executor {
     #command(message, rounded, store, stamp) {
         const { call: name, args = {}, key } = message;
         if (key !== undefined && !isKey(key))
-            throw new Refused(MALFORMED, "a key must be a string of 1 to 255 characters");
+            throw new Refused(
+                MALFORMED,
+                "a key must be a string of 1 to 255 characters, without half of a surrogate pair",
+            );
         if (key !== undefined) this.#checkValues(name, args, rounded);
         // A repeat gets its outcome even if this release would no longer accept the call.
         const hash = key && hashOf(name, args);
@@ -354,6 +357,9 @@ export class Executor {
             if (stamp) call.commit(this.#warnedBytes);
             this.#reportDue(call.firstDueUs, stamp);
             return reply;
+        } catch (error) {
+            if (isUnicode(refusalOf(error)?.reply ?? "")) throw error;
+            throw halfPair().at("the text of the refusal");
         } finally {
             call.end();
             this.#call = undefined;

@@ -5,7 +5,7 @@
  * docs/reference/service-protocol.md specifies them.
  */
 import { types } from "node:util";
-import { Mismatch, describe, isUnicode } from "./values.js";
+import { Mismatch, describe, halfPair, isUnicode } from "./values.js";
 
 export const SCHEMA = "s";
 export const REVISION = "r"; // a hash of the schema, so that a call notices a change cheaply
@@ -69,7 +69,9 @@ const encodeBytes = (bytes) =>
 /* The number is 0.DIGITS times 10 ** exponent. All types of numbers share this encoding. */
 function encodeDigits(isNegative, digits, exponent) {
     if (exponent >= EXPONENT_BIAS - 1) throw new Mismatch("is too large a number for a key");
-    const magnitude = `${bigEndian(exponent + EXPONENT_BIAS, 2)}${digits.replace(/0+$/, "")}\0`;
+    let end = digits.length; // /0+$/ would take quadratic time
+    while (digits[end - 1] === "0") end--;
+    const magnitude = `${bigEndian(exponent + EXPONENT_BIAS, 2)}${digits.slice(0, end)}\0`;
     return isNegative ? NEGATIVE + invert(magnitude) : POSITIVE + magnitude;
 }
 
@@ -87,7 +89,7 @@ function encodeNumber(number) {
 
 function encodeAscending(value) {
     if (typeof value === "string") {
-        if (!isUnicode(value)) throw new Mismatch("has half of a surrogate pair");
+        if (!isUnicode(value)) throw halfPair();
         return STRING + encodeBytes(bytesOf(value));
     }
     const isNumber = typeof value === "number" && !Number.isNaN(value);

@@ -142,9 +142,14 @@ export class Rows {
         return row;
     }
 
+    keyOf(row) {
+        const { name, storedName } = this.type;
+        return at(`a stored key of ${name}`, () => this.call.catalog.read(storedName, row.keyText));
+    }
+
     valueOf(row) {
         if (row.value !== UNREAD) return row.value;
-        row.value = this.#decode(row.stored);
+        row.value = at(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
         if (this.#isWritable) {
             if (typeof row.value === "object" && row.value !== null)
                 this.call.decoded.add(row.value);
@@ -205,11 +210,11 @@ export class Rows {
     }
 
     #decode(text) {
-        const row = readStored(text);
+        const row = this.call.catalog.read(this.type.storedName, text);
         for (const name of isPlainObject(row) ? this.type.declared : []) {
             const fallback = this.#defaults.get(name);
             if (fallback !== undefined && !Object.hasOwn(row, name))
-                row[name] = readStored(fallback);
+                row[name] = this.call.catalog.read(this.type.storedName, fallback);
         }
         return rename(row, this.type.renames);
     }
@@ -357,14 +362,16 @@ export class Rows {
     }
 
     #write(row) {
-        const { store } = this.call;
-        const { prefix, schema } = this.type;
+        const { store, catalog } = this.call;
+        const { prefix, schema, storedName } = this.type;
         const text = this.#textOf(row);
         if (text === undefined) {
             if (row.isListed) store.delete(prefix + row.key);
         } else if (text !== row.stored || row.wasDeleted) {
             if (schema && text !== row.stored) validate(schema, this.#withoutUndeclared(row.value));
             const record = `${row.keyText}\n${text}`;
+            catalog.checkWrite(storedName, text, row.stored);
+            catalog.checkWrite(storedName, row.keyText);
             checkValueSize(record);
             store.put(prefix + row.key, record);
         }

@@ -3,6 +3,7 @@
 import { printError } from "../errors.js";
 import { own } from "./catalog.js";
 import { TableType } from "./declarations.js";
+import { checkKeys } from "./foreign.js";
 import { FIELD, bytesOf, endOf, tablePrefix } from "./layout.js";
 import { Rows, checkValueSize } from "./rows.js";
 import { BINARY, ENDED } from "./store.js";
@@ -67,7 +68,10 @@ export class Call {
         if (!fields.has(name)) return undefined;
         if (!this.#fields.has(name)) {
             const stored = this.storedText(fields.get(name));
-            this.#fields.set(name, { value: readStored(stored), stored });
+            const value = at(`the stored ${name}`, () =>
+                this.catalog.read(fields.get(name), stored),
+            );
+            this.#fields.set(name, { value, stored });
         }
         return this.#fields.get(name).value;
     }
@@ -105,12 +109,19 @@ export class Call {
         for (const [name, { value, stored }] of this.#fields) {
             const text = at(name, () => writeStored(value));
             if (text === stored) continue;
-            at(name, () => checkValueSize(text));
+            const storedName = this.definition.fields.get(name);
+            // Python writes some values in another way, such as 1.0. Reading must not change them.
+            const isFromPython = stored !== undefined && this.catalog.isFromPython(storedName);
+            if (isFromPython && text === writeStored(readStored(stored))) continue;
+            at(name, () => {
+                this.catalog.checkWrite(storedName, text, stored);
+                checkValueSize(text);
+            });
             if (text.length > Math.max(LARGE_FIELD_BYTES, 2 * (warnedBytes.get(name) ?? 0))) {
                 warnedBytes.set(name, text.length);
                 this.#warnOfSize(name, text.length);
             }
-            this.store.put(FIELD + bytesOf(this.definition.fields.get(name)), text);
+            this.store.put(FIELD + bytesOf(storedName), text);
         }
         for (const rows of this.#tables.values()) rows.commit();
         for (const [key, { index, values }] of this.uniqueChecks)
@@ -146,7 +157,11 @@ function findRemoved(state, name) {
 
 export function removed(state, name) {
     const [call, isTable] = findRemoved(state, name);
-    if (!isTable) return readStored(call.storedText(name));
+    if (!isTable)
+        return at(`the removed field ${name}`, () =>
+            call.catalog.read(name, call.storedText(name)),
+        );
+    checkKeys(call.catalog.schema.fields[name], name);
     const type = new TableType(name, name);
     type.declared = new Set(call.catalog.rowDefaults.get(name).keys());
     return new Table(new Rows(type, call, false));

@@ -9,7 +9,7 @@
 import { Refused } from "../errors.js";
 import { encodePart, endOf, kindOf } from "./layout.js";
 import { MISSING, NotYet } from "./rows.js";
-import { Mismatch, at, describe, isPlainObject, readStored } from "./values.js";
+import { Mismatch, at, describe, isPlainObject } from "./values.js";
 
 const BAD_CURSOR = 400;
 
@@ -191,12 +191,12 @@ class Range extends View {
     }
 
     keys() {
-        return new View(this.#span, (row) => readStored(row.keyText));
+        return new View(this.#span, (row) => this.#span.rows.keyOf(row));
     }
 
     entries() {
         const { rows } = this.#span;
-        return new View(this.#span, (row) => [readStored(row.keyText), rows.valueOf(row)]);
+        return new View(this.#span, (row) => [rows.keyOf(row), rows.valueOf(row)]);
     }
 }
 

@@ -11,9 +11,11 @@ import { inspect, isDeepStrictEqual, types } from "node:util";
 
 const DEPTH_MAX = 190; // the parser of the package for Python accepts 200 levels
 const PATH_CHARACTERS_MAX = 200;
-const TAG = /^\$+(map|set|date|bytes|bigint|number|undefined)$/;
+export const TAG = /^\$+(map|set|date|bytes|bigint|number|undefined)$/;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const STRUCTURE = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]/g;
+/* JSON.stringify() escapes a surrogate only if its other half is missing. */
+const ESCAPED_SURROGATE = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 const INSTANT = /^(\d{4}-\d\d-\d\d|[+-]\d{6}-\d\d-\d\d)[T ]([\d:]{5,8})\.?(\d*)(Z|[+-]\d\d:\d\d)$/;
 
 /* A value cannot be stored or sent. The message is a sentence whose subject is `path`. */
@@ -27,8 +29,8 @@ export class Mismatch extends TypeError {
     }
 
     at(step) {
-        this.#path = step + this.#path;
-        this.message = `${this.#path.slice(0, PATH_CHARACTERS_MAX)} ${this.#problem}`;
+        this.#path = (step + this.#path).slice(0, PATH_CHARACTERS_MAX);
+        this.message = `${this.#path} ${this.#problem}`;
         return this;
     }
 }
@@ -42,6 +44,15 @@ export const show = (value) =>
 
 /* UTF-8 cannot encode half of a surrogate pair. */
 export const isUnicode = (text) => !/\p{Surrogate}/u.test(text);
+
+/* The same question for a text that this package has written as JSON. */
+export const hasHalfPair = (text) => text.includes("\\ud") && ESCAPED_SURROGATE.test(text);
+
+export const halfPair = () =>
+    new Mismatch(
+        "has half of a surrogate pair, which is not valid Unicode. slice() may have cut a " +
+            "character in two. Cut Array.from(text) instead",
+    );
 
 /* Runs `run`, and puts `step` in front of the path of a Mismatch. */
 export function at(step, run) {
@@ -83,6 +94,23 @@ export function describe(value) {
 const hasLostProperties = () =>
     new Mismatch("has a property that would be lost, such as a symbol or a hidden one");
 
+/* A record of 0.4.0 may have half of a pair, and must stay readable. So records are checked only
+ * when they change, by Catalog.checkWrite(). */
+function writeString(string, rules) {
+    const text = JSON.stringify(string);
+    if (!rules.hasTags && hasHalfPair(text)) throw halfPair();
+    return text;
+}
+
+/* String(2 ** 60) is 1152921504606847000, which other languages would take for that integer. In a
+ * record, the stored schema tells them that Node.js has written it. */
+function writeNumber(number, rules) {
+    if (Object.is(number, -0)) return "-0.0";
+    const text = String(number);
+    const isLarge = Math.abs(number) > Number.MAX_SAFE_INTEGER;
+    return isLarge && !rules.hasTags && findInexactInteger(text) ? number.toExponential() : text;
+}
+
 function writeAt(key, value, rules, depth) {
     try {
         return write(value, rules, depth + 1);
@@ -115,7 +143,7 @@ function writeObject(object, rules, depth) {
         const value = object[key];
         if (value === undefined && !rules.hasTags) continue; // it still reads as undefined
         if (text) text += ",";
-        text += `${JSON.stringify(escape + key)}:${writeAt(key, value, rules, depth)}`;
+        text += `${writeString(escape + key, rules)}:${writeAt(key, value, rules, depth)}`;
     }
     return `{${text}}`;
 }
@@ -151,8 +179,8 @@ function writeTagged(value, rules, depth) {
 }
 
 function write(value, rules, depth) {
-    if (typeof value === "string") return JSON.stringify(value);
-    if (Number.isFinite(value)) return Object.is(value, -0) ? "-0.0" : String(value);
+    if (typeof value === "string") return writeString(value, rules);
+    if (Number.isFinite(value)) return writeNumber(value, rules);
     if (value === null || typeof value === "boolean") return String(value);
     if (depth >= DEPTH_MAX) throw new Mismatch(`has a cycle, or more than ${DEPTH_MAX} levels`);
     if (Array.isArray(value) && isBuiltIn(value)) return writeArray(value, rules, depth);
@@ -216,8 +244,12 @@ function revive(json) {
     return json;
 }
 
-export const readStored = (text) =>
-    text.includes('"$') ? revive(JSON.parse(text)) : JSON.parse(text);
+/* Throws Mismatch for an integer from Python that would be written back with other digits. */
+export function readStored(text) {
+    const integer = findLongInteger(text, changesDigits);
+    if (integer) throw roundedInteger(integer);
+    return text.includes('"$') ? revive(JSON.parse(text)) : JSON.parse(text);
+}
 
 /* Microseconds since 1970, or NaN. Date.parse() alone would accept February 30, and would take a
  * time without an offset for local time. */
@@ -292,14 +324,28 @@ export const rawMember = (text, name) =>
 export const spaced = (text) =>
     text.replace(STRUCTURE, (token) => (",:".includes(token) ? `${token} ` : token));
 
-/* Returns an integer in this JSON text that JSON.parse() would round, if there is one. */
-export function findRoundedInteger(text) {
+/* ---- integers that a number cannot hold ---- */
+
+const changesDigits = (digits) => String(Number(digits)) !== digits;
+const isInexact = (digits) =>
+    !Number.isFinite(Number(digits)) || BigInt(Number(digits)) !== BigInt(digits);
+
+function findLongInteger(text, isWanted) {
     if (!/\d{16}/.test(text)) return undefined;
-    const isRounded = (token) =>
-        !Number.isFinite(Number(token)) ||
-        (String(Number(token)) !== token && BigInt(Number(token)) !== BigInt(token));
-    return text.match(TOKENS).find((token) => /^-?\d{16,}$/.test(token) && isRounded(token));
+    return text.match(TOKENS).find((token) => /^-?\d{16,}$/.test(token) && isWanted(token));
 }
+
+/* Returns an integer in this JSON text that JSON.parse() would round, if there is one. */
+export const findInexactInteger = (text) => findLongInteger(text, isInexact);
+
+/* The same for a text that may be a record of Node.js, so it accepts the digits of String(). */
+export const findRoundedInteger = (text) =>
+    findLongInteger(text, (digits) => changesDigits(digits) && isInexact(digits));
+
+export const roundedInteger = (digits) =>
+    new Mismatch(
+        `has the integer ${digits.slice(0, 100)}, which Node.js would round. Use a string for it`,
+    );
 
 /* ---- Standard Schema (standardschema.dev) ---- */
 
@@ -328,9 +374,7 @@ function withoutDropped(given, parsed, path, dropped) {
     if (Array.isArray(given) && Array.isArray(parsed)) return given.map((_, i) => keep(i));
     if (!isPlainObject(given) || !isPlainObject(parsed)) return given;
     const keys = Object.keys(given);
-    dropped.push(
-        ...keys.filter((key) => !Object.hasOwn(parsed, key)).map((key) => path + stepOf(key)),
-    );
+    for (const key of keys) if (!Object.hasOwn(parsed, key)) dropped.push(path + stepOf(key));
     return Object.fromEntries(
         keys.filter((key) => Object.hasOwn(parsed, key)).map((k) => [k, keep(k)]),
     );

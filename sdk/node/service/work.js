@@ -19,7 +19,7 @@
  */
 import { LAST_SERIAL, QUEUE, WORK, bigEndian, bytesOf, endOf } from "./layout.js";
 import { fromBigEndian, fromBytes, rangeOf } from "./layout.js";
-import { Mismatch } from "./values.js";
+import { Mismatch, hasHalfPair } from "./values.js";
 
 export const [TIMER, PERIODIC, TASK] = ["timer", "periodic", "task"];
 export const NOUNS = { [TIMER]: "timer", [PERIODIC]: "periodic command", [TASK]: "task" };
@@ -48,8 +48,6 @@ const REPORTS_MAX = 20;
 const LOST = "its process has died, or has lost the leadership, during the attempt";
 const NOT_STORED =
     "it has failed while the store was full, so only the log of the replica says why";
-/* JSON.stringify() escapes a surrogate only if its other half is missing. */
-const LONE_SURROGATE = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 
 /* A function is a kind of work with the name of a command or a task, such as "task notify". */
 export const functionOf = (kind, name) => `${kind} ${name}`;
@@ -136,8 +134,7 @@ export function add(store, item) {
         );
     if (item.dueUs > Number.MAX_SAFE_INTEGER) throw mismatch("must be due before the year 2255");
     // The tools of the package for Python could not read such an item.
-    if (LONE_SURROGATE.test(item.call))
-        throw mismatch("has half of a surrogate pair in its arguments");
+    if (hasHalfPair(item.call)) throw mismatch("has half of a surrogate pair in its arguments");
     const old = find(store, item.id);
     if (old) remove(store, old);
     item.dueUs = Math.max(item.dueUs, 0);

@@ -27,7 +27,7 @@ test("a value is preserved or refused", () => {
         { a: undefined },
         new Date(1),
         Buffer.from([255]),
-        "\ud800\n",
+        "\\ud800\n",
         { $map: [] },
         { $$set: { $date: 1 } },
         { $$set: 1, $: 2 },

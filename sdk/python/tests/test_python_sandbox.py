@@ -309,6 +309,10 @@ def with_attribute():
     return point
 
 
+def zone(seconds, *name):
+    return datetime.timezone(datetime.timedelta(seconds=seconds), *name)
+
+
 def nested(depth):
     return functools.reduce(lambda inner, _: [inner], range(depth), [])
 
@@ -323,7 +327,12 @@ def nested(depth):
         (int, 1.0, "must be int"),
         (int, 10**5000, "cannot be written"),
         (float, 2**53 + 1, "cannot represent exactly"),
-        (str, "\ud800", "cannot be written"),
+        (set[str], {"\ud800"}, "half of a surrogate pair"),
+        (dict[float, int], {float("nan"): 1, float("nan"): 2}, "convert to the same key"),
+        (complex, complex(-0.0, 1), "would be read back"),
+        (datetime.datetime, datetime.datetime(2020, 10, 25, 2, 30, fold=1), "fold=1"),
+        (datetime.time, datetime.time(2, tzinfo=zone(3600, "CET")), "time zone CET"),
+        (datetime.time, datetime.time(2, tzinfo=zone(0.5)), "in whole seconds"),
         (str, Colour.RED, "must be str"),
         (Colour, "red", "must be Colour"),
         (decimal.Decimal, 0.1, "must be Decimal"),
@@ -503,7 +512,7 @@ def throw(error):
         (b'{"call": "add", "args": ["tea"]}', 400, "a call is JSON"),
         (b'{"call": "add", "args": {"item": "tea"}, "keys": "k"}', 400, "a call is JSON"),
         (b'{"call": "add", "args": {"item": "tea"}, "optional": "n"}', 400, "a call is JSON"),
-        (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "a call is JSON"),
+        (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "half of a surrogate pair"),
         (
             b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 5000),
             400,
@@ -892,6 +901,7 @@ def test_keys_and_indexes_sort_as_their_values_do(annotation, strategy):
     @hypothesis.settings(examples, max_examples=40)
     @hypothesis.given(st.lists(strategy, max_size=8))
     def check(keys):
+        keys = [key.replace(fold=0) if hasattr(key, "fold") else key for key in keys]
         sandbox = Sandbox(cls)
         do(sandbox, lambda s: s.t.update({(key, -i): key for i, key in enumerate(keys)}))
         assert look(sandbox, lambda s: [key for key, _ in s.t]) == sorted(keys, key=rank)

@@ -103,5 +103,13 @@ class Driver:
         """Runs the instructions as one command. Returns the result of the last instruction."""
         return self.ask("command", program=op.do(*program), options=options)
 
+    def relay(self, value, *program, **options):
+        """As command(), but the variable "value" is a real argument, and the result a real result."""
+        return self.ask("relay", program=op.do(*program), value=value, options=options)
+
+    def append(self, body):
+        """Sends a text or JSON as a client of the protocol does. Returns the text of the reply."""
+        return self.ask("append", body=body if isinstance(body, str) else json.dumps(body))
+
     def query(self, *program, **options):
         return self.ask("query", program=op.do(*program), options=options)

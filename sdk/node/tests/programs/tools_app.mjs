@@ -34,7 +34,7 @@ const define = (more, schema = User) =>
                     1e20,
                     undefined,
                     { $date: 1 },
-                    "\ud800\u2028",
+                    "\\ud800\u2028",
                     JSON.parse('{"__proto__": 1}'),
                 ];
                 for (const key of [

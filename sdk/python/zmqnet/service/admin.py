@@ -101,8 +101,8 @@ def change_work(request: Json, store: Store, now_us: int) -> int:
     is_retry = request["admin"] == "retry"
     state = "suspended" if is_retry else member(request, "state", str)
     changed_n = 0
-    for id in member(request, "ids", list, is_required=True):
-        item = work.find(store, str(id))
+    for id in dict.fromkeys(map(str, member(request, "ids", list, is_required=True))):
+        item = work.find(store, id)
         if not item or state not in (None, work.STATE_NAMES[item.state]):
             continue
         if is_retry:

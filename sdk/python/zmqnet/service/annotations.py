@@ -16,7 +16,7 @@ import typing
 import pydantic
 import typing_extensions
 from pydantic.fields import FieldInfo
-from pydantic_core import from_json, to_json
+from pydantic_core import from_json
 
 from . import schema, values
 from .methods import StoredAs
@@ -416,5 +416,5 @@ def constant_default(codec: Codec, factory: typing.Callable[[], object] | None) 
         return None
     scope = Scope()
     scope.checks_constraints = False
-    first, second = (to_json(codec.encode(default, scope)) for default in defaults)
+    first, second = (values.to_text(codec.encode(default, scope)) for default in defaults)
     return first if first == second else None

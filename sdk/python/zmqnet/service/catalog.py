@@ -11,14 +11,14 @@ import json
 import time
 import typing
 
-from pydantic_core import from_json, to_json
+from pydantic_core import to_json
 
 from .. import _library as lib
 from ..results import Refused
 from . import layout
 from .schema import Misfit, fields_in
 from .store import Store
-from .values import Json, Mismatch, Type, show
+from .values import Json, Mismatch, Type, from_text, show
 
 FORMAT = 1
 DUPLICATE = 409  # the code of a refusal by a unique index
@@ -41,7 +41,14 @@ def empty_schema(version: int) -> Json:
 
 def read_schema(store: Store) -> Json:
     """None before the first release has announced itself."""
-    return from_json(store.get(layout.SCHEMA) or b"null")
+    return parse_schema(store.get(layout.SCHEMA) or b"null")
+
+
+def parse_schema(text: bytes) -> Json:
+    try:
+        return from_text(text)
+    except Mismatch as mismatch:
+        raise Misfit(str(mismatch.at("a default in the stored schema"))) from None
 
 
 def write_schema(store: Store, schema: Json) -> None:
@@ -85,6 +92,10 @@ class StoredIndex:
         for value, (steps, _, _) in zip(rows, self._parts):
             for name, default in steps:
                 value = value.get(name, default) if type(value) is dict else None
+            if type(value) is dict:  # so the entry of this row could not even be deleted
+                raise Mismatch(
+                    f"has {show(value)} in the index on {self.columns}, which only Node.js can sort"
+                )
             values.append(value)
         return values
 
@@ -129,7 +140,7 @@ class StoredIndex:
                 return key[len(prefix) :].hex()
             key_text, row = split_row(record)
             try:
-                self.add(store, key[len(prefix) :], from_json(row))
+                self.add(store, key[len(prefix) :], from_text(row))
             except Mismatch as mismatch:
                 raise mismatch.at(f"{self.table}[{key_text.decode()}]")
         return None

@@ -180,6 +180,13 @@ class Definition:
         source: Code = getattr(cls, "__zmqnet_code__")
         self.code = source._replace(hash=hashlib.sha256(source.hash.encode() + text).hexdigest())
 
+    def note_origins(self, stored: Fields) -> None:
+        """Tells the codecs which of the stored fields Node.js has created."""
+        codecs = [(field.key, field.codec) for field in self.fields.values()]
+        codecs += [(t.stored_name, codec) for t in self.tables.values() for codec in (t.key, t.row)]
+        for name, codec in codecs:
+            codec.is_from_node = stored[name].get("origin") == "node"
+
     def _compile_state(self, members: dict[str, object]) -> None:
         declared = fields_of(self.cls)
         self._check_attributes(members, declared)

@@ -14,14 +14,14 @@ import uuid
 from pydantic_core import from_json, to_json
 
 from ..results import CODE_MAX, Refused
-from . import deploy, idempotency, layout, work
+from . import deploy, foreign, idempotency, layout, work
 from .catalog import FORMAT, Catalog, identity_of, read_schema, split_row, timed, write_schema
 from .definition import Definition
 from .methods import ATTEMPTS_MAX
 from .rows import check_sizes
 from .store import Store
 from .transaction import dump
-from .values import TEXT_KINDS, Codec, Json, Mismatch, Scope, show
+from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, has_half_pair, show
 
 DATA = (layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK)
 DERIVED = (layout.INDEX, layout.OUTCOME_BY_TIME, layout.OUTCOME_BYTES, layout.QUEUE, layout.PART)
@@ -95,6 +95,8 @@ def parse_line(text: bytes) -> Json:
     try:
         return from_json(text, allow_inf_nan=False)
     except ValueError as error:
+        if has_half_pair(text):
+            raise Mismatch(HALF_PAIR, "it") from None
         why = str(error).replace("at line 1 column", "at column")
         raise Mismatch(f"is not valid JSON: {why}", "it") from None
 
@@ -225,6 +227,9 @@ class Loader:
         scope = Scope()
         scope.checks_constraints = not self._is_export
         encoded = codec.encode(codec.decode(json, scope), scope)
+        if codec.is_from_node:
+            foreign.check_no_tags(json)
+            foreign.check_integers(encoded)
         for extras in scope.extras.values():
             for name in extras.fields.keys() - extras.removed.keys():
                 if not self._is_export:
@@ -254,6 +259,8 @@ class Loader:
                 scope = Scope()
                 scope.checks_constraints = not self._is_export
                 row_key, key = table.encode_key(table.key.decode(key, scope), scope)
+                if table.key.is_from_node:
+                    foreign.check_integers(key)
             else:
                 row_key = encode_stored_key(key, stored_key)
         except Mismatch as mismatch:

@@ -32,7 +32,7 @@ from .schema import Misfit
 from .state import Call, StateClass
 from .store import LentStore, LogStore, Store, WriteFailed
 from .transaction import NotYet, dump
-from .values import Json, Mismatch, Scope, UnknownField, show
+from .values import HALF_PAIR, Json, Mismatch, Scope, UnknownField, has_half_pair, is_unicode, show
 
 MALFORMED = 400
 KEY_REUSED = 422
@@ -103,7 +103,7 @@ class Executor:
             return self._attempt("the request", seconds, self._administer, message, store, stamp)
         secret = str(message.get("secret")).encode() if type(message) is dict else b""
         if not hmac.compare_digest(secret, self._secret.encode()):
-            return MALFORMED, FORM.encode()
+            return malformed(body)
         if message["step"] == "fire":
             return self._fire(message, store, stamp, seconds)
         run = self._dispatch if message["step"] in ("dispatch", "settle") else self._step
@@ -123,7 +123,7 @@ class Executor:
                 self._quarantine.record(body, was_interrupted)
             return self._count("query", name, since, reply)
         if not admin.is_request(message):
-            return MALFORMED, FORM.encode()
+            return malformed(body)
         return self._attempt(
             "the request", ADMIN_QUERY_SECONDS, self._administer, message, store, None
         )
@@ -397,6 +397,7 @@ class Executor:
             return
         if fields == schema["fields"]:
             merger.bind()
+            self.definition.note_origins(fields)
             self._catalog = Catalog(schema)
 
     def _title_of(self, step: Json, store: Store) -> str:
@@ -438,6 +439,10 @@ def parse(body: bytes) -> Json:
         return None
 
 
+def malformed(body: bytes) -> Reply:
+    return MALFORMED, (f"the call {HALF_PAIR}" if has_half_pair(body) else FORM).encode()
+
+
 def is_call(message: Json, members: frozenset[str]) -> bool:
     return (
         type(message) is dict
@@ -450,7 +455,9 @@ def is_call(message: Json, members: frozenset[str]) -> bool:
 
 def decode_args(signature: Signature, message: Json) -> dict[str, object]:
     scope = Scope()
-    scope.ignorable = message.get("optional", ())
+    scope.is_untrusted = True
+    if optional := message.get("optional"):
+        scope.ignorable = frozenset(name for name in optional if type(name) is str)
     try:
         args: dict[str, object] = signature.args.decode(message.get("args", {}), scope)
     except Mismatch as mismatch:
@@ -471,6 +478,10 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
                 raise Mismatch(f"has {len(reply)} bytes, but the limit is 1 MiB", "the result")
             call.commit()
         return reply
+    except Refused as refused:
+        if not is_unicode(str(getattr(refused, "text", ""))):
+            raise Mismatch(HALF_PAIR, "the text of the refusal") from refused
+        raise
     finally:
         call.end()
 

@@ -10,7 +10,7 @@ import typing
 
 from . import layout
 from .store import Store
-from .values import Json
+from .values import HALF_PAIR, Json, is_unicode
 
 KEY_MAX = 255  # characters
 KEYS_MAX = 100_000
@@ -32,6 +32,8 @@ class Outcome(typing.NamedTuple):
 def check_key(key: str) -> str:
     if not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
         raise ValueError(f"`key` must be a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
+    if not is_unicode(key):
+        raise ValueError(f"`key` {HALF_PAIR}: {key!r:.60}")
     return key
 
 

@@ -8,7 +8,7 @@ import datetime
 import decimal
 import typing
 
-from .values import TEXT_KINDS, Json, Mismatch, show
+from .values import HALF_PAIR, TEXT_KINDS, Json, Mismatch, show
 
 SCHEMA = b"s"
 REVISION = b"r"  # a hash of the schema, so that a call notices a change without reading it
@@ -76,6 +76,13 @@ def encode_bytes(data: bytes) -> bytes:
     return data.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01") + b"\x00"
 
 
+def encode_string(text: str) -> bytes:
+    try:
+        return STRING + encode_bytes(text.encode())
+    except UnicodeEncodeError:
+        raise Mismatch(HALF_PAIR) from None
+
+
 def encode_digits(is_negative: bool, digits: str, exponent: int) -> bytes:
     """The number is 0.DIGITS times 10 ** exponent. All types of numbers share this encoding."""
     if abs(exponent) >= EXPONENT_BIAS - 1:
@@ -113,7 +120,7 @@ ENCODERS: dict[type, typing.Callable[[typing.Any], bytes]] = {
     float: lambda number: encode_decimal(decimal.Decimal(repr(number))),
     decimal.Decimal: encode_decimal,
     bytes: lambda data: BYTES + encode_bytes(data),
-    str: lambda text: STRING + encode_bytes(text.encode()),
+    str: encode_string,
     datetime.datetime: encode_time,
     datetime.time: lambda time: encode_time(datetime.datetime.combine(EPOCH, time)),
     datetime.timedelta: lambda duration: encode_integer(duration // MICROSECOND),

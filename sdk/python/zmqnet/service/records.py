@@ -33,6 +33,11 @@ class Field:
         # it by the default with which the field was first stored.
         self.default: bytes | None = None
 
+    def is_default(self, json: Json) -> bool:
+        """The first comparison ends early for a large value. The second tells 1 from True."""
+        default = self.default
+        return default is not None and json == from_json(default) and to_json(json) == default
+
 
 class Record(Codec):
     """A dataclass, a model of pydantic, a TypedDict or a NamedTuple, as an object in JSON. Decoding
@@ -114,6 +119,17 @@ class Record(Codec):
             unknown = {key: item for key, item in json.items() if key not in self._keys}
             return self._build_with(values, unknown, scope)
         return self._build(values)
+
+    def holds(self, value: typing.Any) -> bool:
+        if type(value) is not self.cls or self.cls is not dict:
+            return type(value) is self.cls
+        # All TypedDicts have the same class, so their keys and tags must tell them apart.
+        return value.keys() <= self.fields.keys() and all(
+            not field.is_required
+            if name not in value
+            else (field.key, field.codec) not in self._tags or field.codec.holds(value[name])
+            for name, field in self.fields.items()
+        )
 
     def match(self, json: Json) -> int:
         if type(json) is not dict:
@@ -225,7 +241,7 @@ class ArgumentRecord(Record):
         for name, field in self.fields.items():
             if name not in json or (name, field.codec) in self._tags:
                 continue
-            is_default = to_json(json[name]) == field.default
+            is_default = field.is_default(json[name])
             if scope.defaulted is not None:
                 scope.defaulted[name] = is_default and scope.defaulted.get(name, True)
             # A model knows which of its fields were set, for `exclude_unset` in the command.

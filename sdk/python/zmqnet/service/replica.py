@@ -29,6 +29,7 @@ from ..results import Error, Refused
 from ..status import LogEvent, Status
 from . import deploy, metrics
 from .deadline import Watchdog
+from .catalog import parse_schema
 from .definition import Definition
 from .executor import ABORTED, FAILED, SCHEMA_QUERY, Executor, Reply
 from .methods import Stamp
@@ -340,8 +341,8 @@ class RunningService:
         counters = self._executor.counters
         return metrics.samples_of(self._name, counters, self._backlog, self._hosted.is_paused)
 
-    def _read(self, query: bytes) -> Json:
-        return from_json(self.replica.read(query, log=self._name, timeout=ASK_SECONDS).reply)
+    def _read(self, query: bytes, parse: typing.Callable[[bytes], Json] = from_json) -> Json:
+        return parse(self.replica.read(query, log=self._name, timeout=ASK_SECONDS).reply)
 
     def _on_leadership(self, term: int) -> None:
         ended, self.leadership = self.leadership, Leadership(term) if term else None
@@ -412,7 +413,7 @@ class RunningService:
         replica, revision = self.replica, self._executor.revision
         if not self.is_ready and not self._plan.waits_for:
             self.waits_for = self._why_not_ready(replica.status(timeout=ASK_SECONDS))
-        schema = self._read(SCHEMA_QUERY)
+        schema = self._read(SCHEMA_QUERY, parse_schema)
         # After the read, so that the configuration is at least as new as the schema.
         members = replica.status(timeout=ASK_SECONDS).logs[self._name].members.values()
         names = [member.name for member in members if member.role not in STATELESS_ROLES]

@@ -9,15 +9,13 @@ from __future__ import annotations
 import functools
 import typing
 
-from pydantic_core import from_json
-
 from .. import _library as lib
 from . import reachable
 from .catalog import StoredIndex, split_row
 from .declarations import IndexType, TableType, member_of, observers
 from .journal import Journal
 from .transaction import Transaction, dump, has_removed_fields
-from .values import MISSING, Json, Mismatch
+from .values import MISSING, Json, Mismatch, from_text
 
 BUDGET_BYTES_MIN = 4 << 20  # of rows that a command reads before it forgets any
 ROW_OVERHEAD_BYTES = 600  # roughly the objects of a small row
@@ -92,14 +90,14 @@ class Rows:
 
     def key_of(self, row: Row) -> typing.Any:
         try:
-            return self.type.key.decode(from_json(row.key_text), self.txn)
+            return self.txn.decode(self.type.key, row.key_text)
         except Mismatch as mismatch:
             raise mismatch.at(f"a stored key of {self.type.name}")
 
     def value_of(self, row: Row) -> typing.Any:
         if row.value is UNREAD:
             try:
-                row.value = self.type.row.decode(from_json(row.stored or b""), self.txn)
+                row.value = self.txn.decode(self.type.row, row.stored or b"")
             except Mismatch as mismatch:
                 raise mismatch.at(f"the stored {self._name_of(row)}")
             if self._dirty:
@@ -256,6 +254,7 @@ class Rows:
                 store.delete(key)
         elif text != row.stored or row.was_deleted:
             check_sizes(len(key), len(row.key_text) + 1 + len(text))
+            self.txn.check_readable(self.type.key, row.key_text)
             store.put(key, b"%b\n%b" % (row.key_text, text))
         indexes = self.txn.catalog.indexes_of.get(self.type.stored_name)
         if indexes and (text != row.stored or row.moved):
@@ -289,7 +288,7 @@ def are_same_values(old: list[Json], new: list[Json]) -> bool:
 
 
 def parse_if_any(text: bytes | None) -> Json:
-    return MISSING if text is None else from_json(text)
+    return MISSING if text is None else from_text(text)
 
 
 def values_in(index: StoredIndex, json: Json) -> list[Json]:
@@ -302,7 +301,7 @@ def entry_if_any(index: StoredIndex, values: list[Json], row_key: bytes) -> byte
     possible before the commit, and while the index is being built."""
     try:
         entry = index.key_of(values) + row_key if values else None
-    except (Mismatch, UnicodeError):
+    except Mismatch:
         return None
     return entry if entry and len(entry) <= lib.RECORD_KEY_MAX else None
 

@@ -14,8 +14,9 @@ from __future__ import annotations
 import json
 import typing
 
+from . import foreign, layout
 from .records import Record
-from .values import Branch, Json, Type
+from .values import Branch, Json, Mismatch, Type
 
 Fields = dict[str, Json]  # by stored name: {"type": ..., "default": ...}
 
@@ -125,6 +126,9 @@ class Merger:
             if known:  # the default with which it was added remains
                 type_ = self.type(known["type"], field["type"], f"{path}.{name}")
                 field = {**field, **known, "type": type_}
+                if foreign.is_untyped(known["type"]):
+                    check_default(known, f"{path}.{name}")
+                    field["origin"] = "node"
             merged[name] = field
         return merged
 
@@ -137,8 +141,8 @@ class Merger:
                 )
 
     def type(self, stored: Type, own: Type, path: str) -> Type:
-        if stored[0]["kind"] == "unknown":  # a service in Node.js has no types at run time
-            return own
+        if stored[0]["kind"] == "unknown":
+            return with_defaults_of_node(stored[0].get("fields", {}), own, path)
         is_one_record = all(sum("fields" in b for b in type_) == 1 for type_ in (stored, own))
         merged, new = [], list(own)
         for old in stored:
@@ -164,6 +168,8 @@ class Merger:
     def _branch(self, stored: Branch, own: Branch, path: str) -> Branch:
         merged = dict(stored)
         if "key" in stored:
+            if foreign.is_untyped(stored["key"]):
+                check_key_for_node(own["key"], path)
             merged["key"] = self.type(stored["key"], own["key"], f"in {path}, key")
         if "item" in stored:
             merged["item"] = self.type(stored["item"], own["item"], f"{path}[]")
@@ -177,6 +183,43 @@ class Merger:
             if record := self._records.get(id(own)):
                 self._pairs.append((record, merged))
         return merged
+
+
+def check_default(field: Json, path: str) -> None:
+    try:
+        foreign.check_no_tags(field.get("default"))
+    except Mismatch as mismatch:
+        raise Misfit(
+            f"the default of {path} {mismatch.problem.removesuffix(foreign.REMEDY)}In Node.js, "
+            "copy the data to a new field as plain JSON, and use that field"
+        ) from None
+
+
+def check_key_for_node(key: Type, path: str) -> None:
+    for part in key[0].get("items", [key]):
+        if kind := next((b["kind"] for b in part if b["kind"] in layout.ORDERS), None):
+            raise Misfit(
+                f"{path} was created by Node.js, which encodes a key of the kind {kind} in another "
+                "way, so this release would not find its rows. Declare that key as str or int. If "
+                "it is neither, first copy the rows to a table with such keys in Node.js"
+            )
+
+
+def with_defaults_of_node(declared: Fields, own: Type, path: str) -> Type:
+    """The type for a value from Node.js. Old rows keep the `declared` defaults of their table."""
+    if not any("default" in field for field in declared.values()):
+        return own
+    if sum("fields" in branch for branch in own) != 1:
+        raise Misfit(
+            f"{path} has defaults from Node.js for {', '.join(declared)}, which this release would "
+            "not apply. Declare the rows as a dataclass"
+        )
+    fields = {**declared, **fields_in(own)}
+    for name in declared.keys() & fields_in(own).keys():
+        check_default(declared[name], f"{path}.{name}")
+        if "default" in declared[name]:
+            fields[name] = {**fields[name], "default": declared[name]["default"]}
+    return [{**branch, "fields": fields} if "fields" in branch else branch for branch in own]
 
 
 def may_be_absent(field: Json) -> bool:

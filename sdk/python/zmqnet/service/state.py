@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import typing
 
-from pydantic_core import from_json, to_json
+from pydantic_core import to_json
 
 from .._answers import logger
 from . import layout
@@ -120,7 +120,7 @@ class Call(Transaction):
     def load(self, field: Field) -> object:
         text = self.stored_text(field.key)
         try:
-            value = field.codec.decode(from_json(text), self)
+            value = self.decode(field.codec, text)
         except Mismatch as mismatch:
             raise mismatch.at(f"the stored {field.name}")
         self._loaded[field.name] = (text, value)
@@ -239,7 +239,7 @@ def removed(owner: object, name: str, as_type: object = typing.Any) -> typing.An
     else:
         text = to_json(call.extras[id(owner)].fields.get(name, stored.get("default")))
     try:
-        return reader.decode(from_json(text), call)
+        return call.decode(reader, text)
     except Mismatch as mismatch:
         raise mismatch.at(f"the removed field {name}")
 

@@ -7,13 +7,16 @@ object outlives its call, so a failed command and a query cannot leave anything 
 
 from __future__ import annotations
 
-from pydantic_core import from_json, to_json
+import typing
 
+from pydantic_core import from_json
+
+from . import foreign
 from .catalog import Catalog, StoredIndex
 from .reachable import have_one_owner
 from .records import Record
 from .store import Store
-from .values import Codec, Json, Mismatch, Scope, Union, Violation
+from .values import Codec, Json, Mismatch, Scope, Union, Violation, from_text, to_text
 
 # A shorter text cannot exceed the parser's limits of 200 levels and 4,300 digits.
 ALWAYS_PARSES_BYTES = 400
@@ -25,8 +28,8 @@ class NotYet(Exception):
 
 def dump(json: Json) -> bytes:
     """Raises Mismatch for what could not be read back."""
+    text = to_text(json)
     try:
-        text = to_json(json)
         if len(text) > ALWAYS_PARSES_BYTES:
             from_json(text)
     except ValueError as error:
@@ -54,6 +57,22 @@ class Transaction(Scope):
         # Checked at the commit, so that a command can swap the values of two rows.
         self.unique_checks: dict[bytes, tuple[StoredIndex, list[Json]]] = {}
 
+    def decode(self, codec: Codec, text: bytes) -> typing.Any:
+        """The value of a stored field, row or key. Raises Mismatch."""
+        json = from_text(text)
+        if not (codec.is_from_node and foreign.SUSPECT.search(text)):
+            return codec.decode(json, self)
+        foreign.check_no_tags(json)
+        value = codec.decode(json, self)
+        # Only the type says which digits are an int, and which are a float.
+        foreign.check_integers(from_json(self._unchecked_text(codec, value)))
+        return value
+
+    def check_readable(self, codec: Codec, text: bytes) -> None:
+        """Raises Mismatch for new JSON that decode() would refuse because of its origin."""
+        if codec.is_from_node and foreign.SUSPECT.search(text):
+            self.decode(codec, text)
+
     def changed_text(
         self, codec: Codec, value: object, old: bytes | None, is_replaced: bool
     ) -> bytes | None:
@@ -73,6 +92,7 @@ class Transaction(Scope):
                 return None
         if violation:
             raise violation
+        self.check_readable(codec, text)
         return text
 
     def _unchecked_text(self, codec: Codec, value: object) -> bytes:

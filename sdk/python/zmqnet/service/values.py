@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import base64
 import collections
+import contextlib
 import datetime
 import decimal
 import enum
 import functools
 import math
+import re
 import reprlib
 import typing
 import uuid
@@ -28,6 +30,10 @@ Type = list[Branch]  # the description of a type; see schema.py
 MISSING: typing.Any = object()
 NoneType = type(None)
 NON_FINITE = ("Infinity", "-Infinity", "NaN")
+HALF_PAIR = "has half of a surrogate pair, which is not valid Unicode"
+SAME_HASH_MAX = 100  # different items of one set or dict in an argument
+BELOW_A_MICROSECOND = re.compile(r"[.,]\d{6}0*[1-9]")
+NAME_OF_AN_OFFSET = re.compile(r"(UTC|GMT|Z)?[-+:.\d]*")
 
 # How well JSON matches a member of a union.
 NO_MATCH, SAME_CLASS, PLAUSIBLE, EXACT = range(4)
@@ -73,8 +79,10 @@ class Scope:
     """What the codecs share during one call."""
 
     checks_constraints = True
+    # Decoding arguments: the sender may have chosen values that are slow to decode.
+    is_untrusted = False
     # Decoding arguments: the unknown fields that may be ignored.
-    ignorable: typing.Container[str] = ()
+    ignorable: frozenset[str] = frozenset()
     # Encoding arguments: if this is not None, fields that have their defaults are left out. It then
     # tells for each name whether all fields of that name had their defaults.
     defaulted: dict[str, bool] | None = None
@@ -87,6 +95,37 @@ def wrong_class(value: object, expected: str) -> Mismatch:
     return Mismatch(f"must be {expected}, but it is {show(value)}")
 
 
+def to_text(json: Json) -> bytes:
+    """As to_json(), but raises Mismatch."""
+    try:
+        return to_json(json)
+    except ValueError as error:
+        if "surrogates not allowed" in str(error):
+            raise Mismatch(f"{HALF_PAIR}. Remove it, or use bytes") from None
+        raise Mismatch(f"cannot be written as JSON: {error}") from None
+
+
+def from_text(text: bytes) -> Json:
+    """As from_json(), for what another program may have written. Raises Mismatch."""
+    try:
+        return from_json(text)
+    except ValueError as error:
+        if has_half_pair(text):
+            remedy = "Correct it in Node.js, for example with toWellFormed()"
+            raise Mismatch(f"{HALF_PAIR}. {remedy}") from None
+        raise Mismatch(f"is not valid JSON: {error}") from None
+
+
+def has_half_pair(text: bytes) -> bool:
+    """Whether a JSON text has the escape of a surrogate without that of its other half."""
+    escapes = re.finditer(rb"(?i)\\(?:ud[89ab]..\\ud[c-f]|(ud[89a-f])|.)", text)
+    return any(escape[1] for escape in escapes)
+
+
+def is_unicode(text: str) -> bool:
+    return text.isascii() or not re.search("[\ud800-\udfff]", text)
+
+
 class Codec:
     """Converts the values of one type."""
 
@@ -96,6 +135,8 @@ class Codec:
     json_classes: tuple[typing.Any, ...] = ()
     # The classes of the values that are their own JSON, for the fast paths of containers.
     plain: frozenset[typing.Any] = frozenset()
+    # Of a whole field, row or key: a release in Node.js has created the field. See foreign.py.
+    is_from_node = False
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         raise NotImplementedError
@@ -172,9 +213,12 @@ class Float(Codec):
             return value
         if type(value) is not int:
             raise wrong_class(value, "float")
-        if value.bit_length() > 1000 or float(value) != value:
-            raise Mismatch(f"is {show(value)}, which a float cannot represent exactly")
-        return float(value)
+        if value.bit_length() <= 1000:
+            number = float(value)
+            # JavaScript writes a large float as its shortest digits, followed by zeros.
+            if number == value or (is_json and decimal.Decimal(repr(number)) == value):
+                return number
+        raise Mismatch(f"is {show(value)}, which a float cannot represent exactly")
 
 
 class TextKind(typing.NamedTuple):
@@ -184,10 +228,19 @@ class TextKind(typing.NamedTuple):
 
 
 def format_time(time: datetime.datetime | datetime.time) -> str:
-    if time.tzinfo and time.tzinfo.utcoffset(None) is None:
+    if time.tzinfo and time.tzinfo is not datetime.timezone.utc:
+        offset = time.tzinfo.utcoffset(None)
+        # fromisoformat() takes an offset of less than a second for UTC.
+        is_offset = offset is not None and not offset.microseconds
+        if not is_offset or not NAME_OF_AN_OFFSET.fullmatch(time.tzname() or ""):
+            raise Mismatch(
+                f"is in the time zone {time.tzinfo}, but only an offset in whole seconds, without "
+                "a name, can be stored or sent. Convert it with astimezone(timezone.utc)"
+            )
+    if time.fold:
         raise Mismatch(
-            f"is in the time zone {time.tzinfo}, but only an offset can be stored or sent. "
-            "Convert it with astimezone(timezone.utc)"
+            "has fold=1, which would be lost. Convert it with astimezone(timezone.utc), or use "
+            "replace(fold=0)"
         )
     text = time.isoformat()
     return text[:-6] + "Z" if text.endswith("+00:00") else text
@@ -195,12 +248,12 @@ def format_time(time: datetime.datetime | datetime.time) -> str:
 
 def time_parser(cls: typing.Any) -> typing.Callable[[str], typing.Any]:
     def parse(text: str) -> typing.Any:
-        if "." in text:  # fromisoformat() needs 6 digits in Python 3.9, and drops the others later
+        if BELOW_A_MICROSECOND.search(text):
+            raise ValueError
+        if "." in text:  # fromisoformat() needs exactly 6 digits in Python 3.9
             whole, _, fraction = text.partition(".")
             zone = fraction.lstrip("0123456789")
             digits = fraction[: len(fraction) - len(zone)].rstrip("0")
-            if len(digits) > 6:
-                raise ValueError
             text = f"{whole}.{digits:0<6}{zone}"
         return cls.fromisoformat(text.replace("Z", "+00:00"))
 
@@ -210,6 +263,12 @@ def time_parser(cls: typing.Any) -> typing.Callable[[str], typing.Any]:
 def parse_decimal(text: str) -> decimal.Decimal:
     # With a context of its own, because the program may have disabled the trap for bad input.
     return decimal.Decimal(text, decimal.BasicContext)
+
+
+def parse_duration(text: str) -> datetime.timedelta:
+    if BELOW_A_MICROSECOND.search(text):
+        raise ValueError
+    return DURATION.validate_python(text)
 
 
 DURATION = pydantic.TypeAdapter(datetime.timedelta)
@@ -226,7 +285,7 @@ TEXT_KINDS = {
     "duration": TextKind(
         datetime.timedelta,
         lambda duration: DURATION.dump_python(duration, mode="json"),
-        DURATION.validate_python,
+        parse_duration,
     ),
     "uuid": TextKind(uuid.UUID, str, uuid.UUID),
 }
@@ -300,6 +359,8 @@ class Flags(Codec):
         self.name = cls.__name__
         self.type = [{"kind": "flags", "members": members}]
         self.classes = (cls,)
+        # An IntFlag keeps every value that it has seen in a dict, and wider integers can collide.
+        self._bits_max = max([64, *(bit.bit_length() for _, bit in bits)])
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         if not self.holds(value):
@@ -307,8 +368,9 @@ class Flags(Codec):
         return value.value
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
+        fits = type(json) is int and not (scope.is_untrusted and json.bit_length() > self._bits_max)
         try:
-            if type(json) is int and (flags := self.classes[0](json)).value == json:
+            if fits and (flags := self.classes[0](json)).value == json:
                 return flags
         except ValueError:
             pass
@@ -332,7 +394,7 @@ class Custom(Codec):
             copy = self._adapter.validate_json(text)
         except ValueError:
             raise wrong_class(value, self.name) from None
-        if copy != value:
+        if copy != value or (type(value) is complex and repr(copy) != repr(value)):  # as in -0.0
             raise Mismatch(f"is {show(value)}, which would be read back as {show(copy)}")
         return from_json(text)
 
@@ -387,6 +449,22 @@ def convert_items(
     return converted
 
 
+def check_hashes(items: list[typing.Any]) -> None:
+    """Python does not randomise the hashes of numbers. So a caller can send many that have the same
+    hash, and a set or a dict of those takes quadratic time to build."""
+    try:
+        hashes = list(map(hash, items))
+    except TypeError as error:  # as for Decimal("sNaN")
+        raise Mismatch(f"has an item without a hash: {error}") from None
+    if len(hashes) - len(set(hashes)) < SAME_HASH_MAX:
+        return
+    groups = collections.defaultdict(set)
+    for item_hash, item in zip(hashes, items):
+        groups[item_hash].add(item)
+        if len(groups[item_hash]) > SAME_HASH_MAX:
+            raise Mismatch(f"has more than {SAME_HASH_MAX} items with the same hash. Use a list")
+
+
 class Collection(Codec):
     """A list, a deque, a set, a frozenset, or a tuple of any length."""
 
@@ -407,7 +485,7 @@ class Collection(Codec):
         is_plain = self._item.plain.issuperset(map(type, value))
         items = list(value) if is_plain else convert_items(self._item.encode, value, scope)
         if self._is_set:  # so that equal sets give equal bytes
-            items.sort(key=lambda item: (0, item) if type(item) is int else (1, to_json(item)))
+            items.sort(key=lambda item: (0, item) if type(item) is int else (1, to_text(item)))
         return items
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
@@ -415,6 +493,8 @@ class Collection(Codec):
             raise wrong_class(json, self.name)
         is_plain = self._item.plain.issuperset(map(type, json))
         items = json if is_plain else convert_items(self._item.decode, json, scope)
+        if self._is_set and scope.is_untrusted:
+            check_hashes(items)
         return items if self.classes[0] is list else self.classes[0](items)
 
 
@@ -469,7 +549,10 @@ class Mapping(Codec):
         if self._is_plain(value):
             return dict(value)
         keys = convert_items(self._encode_key, value, scope, value)
-        return dict(zip(keys, convert_items(self._item.encode, value.values(), scope, value)))
+        json = dict(zip(keys, convert_items(self._item.encode, value.values(), scope, value)))
+        if len(json) != len(value):  # such as two NaNs
+            raise Mismatch("has two keys that convert to the same key")
+        return json
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         if type(json) is not dict:
@@ -477,6 +560,8 @@ class Mapping(Codec):
         items = json
         if not self._is_plain(json):
             keys = convert_items(self._decode_key, json, scope, json)
+            if scope.is_untrusted:
+                check_hashes(keys)
             items = dict(zip(keys, convert_items(self._item.decode, json.values(), scope, json)))
         if len(items) != len(json):
             raise Mismatch("has two keys that convert to the same key")
@@ -571,18 +656,20 @@ class Union(Codec):
             self.type.append({"kind": "enum", "members": values})
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
-        holders = [member for member in self.members if member.holds(value)]
-        error: Mismatch | None = None
-        for member in holders or self.members:
-            try:
-                json = member.encode(value, scope)
-            except Mismatch as mismatch:
-                error = error or mismatch
-                continue
-            if (reader := self._reader(json)) is not member and holders:
+        # Only one member may look inside of the value. Otherwise a union that contains itself would
+        # take exponential time.
+        holder = next((member for member in self.members if member.holds(value)), None)
+        if not holder and type(value) is dict and self.match(value):
+            holder = self._reader(value)  # for its error
+        if holder:
+            json = holder.encode(value, scope)
+            if (reader := self._reader(json)) is not holder:
                 raise Mismatch(f"is {show(value)}, which would be read back as {reader.name}")
             return json
-        raise error if error and holders else wrong_class(value, self.name)
+        for member in self.members:  # a float accepts an int, for example
+            with contextlib.suppress(Mismatch):
+                return member.encode(value, scope)
+        raise wrong_class(value, self.name)
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         if not self.match(json):

@@ -24,18 +24,24 @@ function schemaOf(row) {
     return { "~standard": { version: 1, vendor: "suite", validate } };
 }
 
-function makeService({ name = "Suite", tables, indexes = {} }) {
+function makeService({ name = "Suite", tables, fields = {}, indexes = {} }) {
     function interpret({ program }) {
         return JSON.stringify(plain(interpreter(this)(JSON.parse(program))));
+    }
+    function relay({ program, value }) {
+        return interpreter(this, new Map([["value", value]]))(JSON.parse(program));
     }
     return service({
         name,
         state() {
-            const state = mapValues(tables, ({ row }) => table({ schema: schemaOf(row) }));
+            const state = mapValues(tables, ({ row, defaults }) =>
+                table({ schema: schemaOf(row), defaults }),
+            );
+            for (const [name, [, value]] of Object.entries(fields)) state[name] = value;
             const declare = ({ table, fields, unique }) => index(state[table], fields, { unique });
             return { ...state, ...mapValues(indexes, declare) };
         },
-        commands: { command: interpret },
+        commands: { command: interpret, relay },
         queries: { query: interpret },
     });
 }
@@ -56,9 +62,7 @@ function search(source, values, { reverse, ...bounds }) {
     return reverse ? range.reverse() : range;
 }
 
-function interpreter(state) {
-    const variables = new Map();
-
+function interpreter(state, variables = new Map()) {
     /* These get the values of their operands. */
     const functions = {
         do: (...values) => values.at(-1),
@@ -67,6 +71,11 @@ function interpreter(state) {
         time: (ms) => new Date(ms),
         bytes: (hex) => Buffer.from(hex, "hex"),
         missing: () => undefined,
+        json: JSON.parse,
+        state: () => state,
+        refuse(code, text) {
+            throw new Refused(code, text);
+        },
         add: (a, b) => a + b,
         let: (name, value) => void variables.set(name, value),
         var: (name) => variables.get(name),
@@ -170,6 +179,9 @@ const requests = {
         for await (const _ of handle.watch.query({ program: JSON.stringify(program) }))
             console.error("answered");
     },
+    relay: ({ program, value, options }) =>
+        handle.using(translate(options)).relay({ program: JSON.stringify(program), value }),
+    append: async ({ body }) => String((await handle.client.append(body)).reply),
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

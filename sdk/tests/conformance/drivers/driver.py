@@ -4,6 +4,7 @@
 import copy
 import dataclasses
 import datetime
+import decimal
 import itertools
 import json
 import re
@@ -21,8 +22,10 @@ ROUNDS_MAX = 1_000_000
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 TYPES = {
+    "any": typing.Any,
     "bool": bool,
     "bytes": bytes,
+    "decimal": decimal.Decimal,
     "float": float,
     "int": int,
     "list": list[int],
@@ -34,14 +37,16 @@ TYPES = {
 # ---- the service ----
 
 
-def annotation_of(described, has_dicts=False):
+def annotation_of(described, has_dicts=False, defaults={}):
     if isinstance(described, list):
         return tuple[tuple(map(annotation_of, described))]
     if isinstance(described, dict):
         fields = {name: annotation_of(field, has_dicts) for name, field in described.items()}
         if has_dicts:
             return typing.TypedDict("Row", fields)
-        return dataclasses.make_dataclass("Row", fields.items())
+        return dataclasses.make_dataclass(
+            "Row", [(n, t, defaults[n]) if n in defaults else (n, t) for n, t in fields.items()]
+        )
     annotation = TYPES[described.rstrip("?")]
     return typing.Optional[annotation] if described.endswith("?") else annotation
 
@@ -63,9 +68,13 @@ def column(row, field):
 def make_service(described):
     members, annotations, row_types = {}, {}, {}
     for name, table in described["tables"].items():
-        row_types[name] = annotation_of(table["row"], table.get("has_dicts"))
+        row_types[name] = annotation_of(
+            table["row"], table.get("has_dicts"), table.get("defaults", {})
+        )
         annotations[name] = zmqnet.Table[annotation_of(table["key"]), row_types[name]]
         members[name] = zmqnet.table()
+    for name, (type_, default) in described.get("fields", {}).items():
+        annotations[name], members[name] = annotation_of(type_), default
     for name, index in described.get("indexes", {}).items():
         members[name] = zmqnet.index(
             members[index["table"]],
@@ -83,6 +92,12 @@ def make_service(described):
         return interpret(self, program)
 
     members.update(command=zmqnet.command(command), query=zmqnet.query(query))
+
+    def relay(self, program: str, value: typing.Any) -> typing.Any:
+        first = ["let", "value", ["json", json.dumps(value)]]
+        return Interpreter(self, row_types).evaluate(["do", first, json.loads(program)])
+
+    members["relay"] = zmqnet.command(relay)
     members["__annotations__"] = annotations
     return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
 
@@ -119,6 +134,10 @@ def raise_endless():
     raise Endless
 
 
+def refuse(code, text):
+    raise zmqnet.Refused(code, text)
+
+
 class Interpreter:
     def __init__(self, state, row_types):
         self._variables = variables = {}
@@ -140,6 +159,9 @@ class Interpreter:
             "time": lambda ms: EPOCH + ms * MILLISECOND,
             "bytes": bytes.fromhex,
             "missing": lambda: None,
+            "json": json.loads,
+            "state": lambda: state,
+            "refuse": refuse,
             "add": lambda a, b: a + b,
             "let": variables.__setitem__,
             "var": variables.__getitem__,
@@ -234,6 +256,13 @@ class Driver:
     def watch(self, program):
         for _ in self.handle.watch(self.service.query, json.dumps(program)):
             print("answered", file=sys.stderr, flush=True)
+
+    def relay(self, program, value, options):
+        handle = self.handle.using(**options) if options else self.handle
+        return handle.call(self.service.relay, json.dumps(program, separators=",:"), value)
+
+    def append(self, body):
+        return self.handle.client.append(body).reply.decode()
 
     def _call(self, method, program, options):
         handle = self.handle.using(**options) if options else self.handle
