@@ -17,6 +17,7 @@ import { Mismatch, at, halfPair, hasHalfPair, isPlainObject, readStored } from "
 export const FORMAT = 1;
 const DUPLICATE = 409; // the code of a refusal by a unique index
 export const BATCH_MS = 20; // of work on an index, for which commands have to wait
+const BATCH_RECORDS_MAX = 4096;
 
 export const emptySchema = (version) => ({
     format: FORMAT,
@@ -153,10 +154,9 @@ class StoredIndex {
     build(store, cursor) {
         const prefix = tablePrefix(this.table);
         const low = prefix + Buffer.from(cursor, "hex").toString("latin1");
-        const end = performance.now() + BATCH_MS;
-        for (const [key, record] of store.scan(low, endOf(prefix))) {
+        for (const [key, record] of timed(store.scan(low, endOf(prefix)))) {
             const rowKey = key.slice(prefix.length);
-            if (performance.now() > end) return Buffer.from(rowKey, "latin1").toString("hex");
+            if (record === undefined) return Buffer.from(rowKey, "latin1").toString("hex");
             const [keyText, row] = splitRow(record);
             at(`${this.table}[${keyText}]`, () => this.add(store, rowKey, readStored(row)));
         }
@@ -164,12 +164,25 @@ class StoredIndex {
     }
 }
 
+/* One batch of records. If the batch ends before the records do, the last item is the next key,
+ * without its record. A batch has at least one record, so that a slow machine makes progress. */
+function* timed(records) {
+    const end = performance.now() + BATCH_MS;
+    let takenN = 0;
+    for (const [key, record] of records) {
+        if (takenN === BATCH_RECORDS_MAX || (takenN > 0 && performance.now() > end))
+            return yield [key];
+        takenN++;
+        yield [key, record];
+    }
+}
+
 /* Deletes one batch of the entries of a dropped index. Returns whether none are left. */
 export function deleteEntries(store, id) {
-    const end = performance.now() + BATCH_MS;
-    for (const [key] of store.scan(indexPrefix(id), endOf(indexPrefix(id)), BINARY)) {
+    const prefix = indexPrefix(id);
+    for (const [key, record] of timed(store.scan(prefix, endOf(prefix), BINARY))) {
         store.delete(key);
-        if (performance.now() > end) return false;
+        if (record === undefined) return false;
     }
     return true;
 }

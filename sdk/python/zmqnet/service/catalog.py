@@ -23,6 +23,7 @@ from .values import Json, Mismatch, Type, from_text, show
 FORMAT = 1
 DUPLICATE = 409  # the code of a refusal by a unique index
 BATCH_SECONDS = 0.02  # of work on an index, for which commands have to wait
+BATCH_RECORDS_MAX = 4096
 
 
 def empty_schema(version: int) -> Json:
@@ -174,10 +175,11 @@ def check_defaults(index: Json, old_fields: Json, new_fields: Json) -> None:
 
 
 def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tuple[bytes, Json]]:
-    """One batch of records. If time runs out, the last item is the next key, with None."""
+    """One batch of records. If the batch ends before the records do, the last item is the next
+    key, with None. A batch has at least one record, so that a slow machine makes progress."""
     end = time.monotonic() + BATCH_SECONDS
-    for key, record in records:
-        if time.monotonic() > end:
+    for taken_n, (key, record) in enumerate(records):
+        if taken_n == BATCH_RECORDS_MAX or (taken_n > 0 and time.monotonic() > end):
             yield key, None
             return
         yield key, record
