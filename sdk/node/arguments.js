@@ -16,6 +16,13 @@ const isFunction = (value) => typeof value === "function";
 const isState = (value) => ["apply", "save", "load"].every((name) => isFunction(value?.[name]));
 export const isKey = (value) => typeof value === "string" && /^\P{Surrogate}{1,255}$/u.test(value);
 
+/* By its shape, because a test runner such as Jest makes its objects in another realm. */
+function isPlain(value) {
+    if (typeof value !== "object" || value === null) return false;
+    const prototype = Object.getPrototypeOf(value);
+    return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
 export class Shards {
     constructor(stateClass) {
         if (!isFunction(stateClass) || !isState(stateClass.prototype))
@@ -117,7 +124,7 @@ const RULES = {
 /* A backup may take longer than any call. */
 export const BACKUP_RULES = { ...RULES, timeout: whole(1, 2 ** 32 - 1, "milliseconds") };
 
-const FUNCTIONS = [(value) => typeof value === "object" && value, "an object with functions"];
+const FUNCTIONS = [isPlain, "a plain object with functions"];
 
 /* Of service(), table(), index(), open() and using(). */
 export const SERVICE_RULES = {
@@ -127,15 +134,16 @@ export const SERVICE_RULES = {
     queries: FUNCTIONS,
     migrations: FUNCTIONS,
     tasks: FUNCTIONS,
-    periodic: [FUNCTIONS[0], "an object with the interval of each periodic command"],
+    periodic: [isPlain, "a plain object with the interval of each periodic command"],
     paused: FLAG,
     ignoreFailures: FLAG,
-    args: [FUNCTIONS[0], "an object with a schema for each method that has one"],
+    time: [(value) => types.isDate(value) && value.getTime() >= 0, "a Date from 1970 on"],
+    args: [isPlain, "a plain object with a schema for each method that has one"],
     schema: [Boolean, "a Standard Schema"],
-    defaults: [FUNCTIONS[0], "an object with the default of each added field"],
+    defaults: [isPlain, "a plain object with the default of each added field"],
     storedAs: [
-        (value) => FUNCTIONS[0](value) && Object.values(value).every(isText),
-        "an object with the stored name of each renamed field",
+        (value) => isPlain(value) && Object.values(value).every(isText),
+        "a plain object with the stored name of each renamed field",
     ],
     unique: FLAG,
     recordsBytesMax: whole(1, Number.MAX_SAFE_INTEGER, "bytes"),
@@ -164,13 +172,23 @@ export function checkRequired(values) {
     for (const [name, value] of Object.entries(values)) check(name, value);
 }
 
-/* Returns the options, which may have those of `names`. One that is misspelt would do nothing. */
-export function checkOptions(options = {}, names, rules = RULES) {
-    if (typeof options !== "object" || options === null)
+/* V8 makes an object slow if it has no prototype at all. */
+const NOTHING = Object.freeze(Object.create(null));
+
+/* A copy of the object's own properties, which inherits none. */
+export const ownOptions = (options) => Object.assign(Object.create(NOTHING), options);
+
+/* Returns a copy of the options, which may have those of `names`. One that is misspelt would do
+ * nothing, and so would an AbortSignal or an array in place of the options. */
+export function checkOptions(given = {}, names, rules = RULES) {
+    if (!isPlain(given)) {
+        const what = typeof given === "object" ? "a plain object" : "an object";
         throw new TypeError(
-            `the options must be an object, not ${brief(options)}. The valid options are ` +
+            `the options must be ${what}, not ${brief(given)}. The valid options are ` +
                 `${names.join(", ")}`,
         );
+    }
+    const options = ownOptions(given);
     for (const name of Object.keys(options))
         if (!names.includes(name))
             throw new TypeError(

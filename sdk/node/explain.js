@@ -23,7 +23,11 @@ const ADVICE = {
 export function explain(error, facts) {
     if (!genericErrors.has(error)) return error;
     const why = error.receipt?.why ?? genericErrors.get(error);
-    const text = mistakeText(error.kind, facts) || outcomeText(error, facts, why);
+    return reword(error, mistakeText(error.kind, facts) || outcomeText(error, facts, why));
+}
+
+/* Also changes the stack, because Node.js prints that for an uncaught error. Returns the error. */
+export function reword(error, text) {
     if (typeof error.stack === "string")
         error.stack = error.stack.replace(error.message, () => text);
     error.message = text;

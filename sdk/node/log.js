@@ -121,8 +121,9 @@ export class Log {
     #native; // undefined once a shard is dropped
     #leadership; // an AbortController, while this replica leads
 
-    constructor(number, replicaName, options) {
-        const { state, log = "", dataDir } = checkOptions(options, LOG_OPTIONS);
+    constructor(number, replicaName, given) {
+        const options = checkOptions(given, LOG_OPTIONS);
+        const { state, log = "", dataDir } = options;
         if (!state) throw new TypeError("a replicated log needs the option `state`");
         this.#methods = state instanceof Shards ? state.stateClass.prototype : state;
         for (const name of ["apply", "save", "load", "digest", "sync"])

@@ -166,8 +166,7 @@ class MeshNode extends EventEmitter {
 
     /* With the defaults of this node. */
     #options(given, names) {
-        // Not a spread: adding properties to one costs V8 about 10 microseconds.
-        const options = Object.assign({}, checkOptions(given, names));
+        const options = checkOptions(given, names);
         options.timeout ??= this.#timeout;
         options.log ??= this.#logName;
         return options;
@@ -342,7 +341,7 @@ export class Replica extends MeshNode {
 
     constructor(peers, name, given) {
         checkRequired({ name });
-        const options = { ...checkOptions(given, [...REPLICA_OPTIONS, ...LOG_OPTIONS]) };
+        const options = checkOptions(given, [...REPLICA_OPTIONS, ...LOG_OPTIONS]);
         const logs = logsOf(name, options);
         options.logLevel ??= "info";
         if (options.state || logs.length === 1) options.log ??= logs[0].name;

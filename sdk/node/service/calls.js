@@ -2,8 +2,8 @@
 /* Commands, queries and watches as functions, on one Client that outlives any replica. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
-import { CODE_FAILED, Failed, Refused, STATUS, Unknown, errorOf } from "../errors.js";
-import { explain } from "../explain.js";
+import { CODE_FAILED, Failed, NeverSent, Refused, STATUS, Unknown, errorOf } from "../errors.js";
+import { explain, reword } from "../explain.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
 import { ABORTED, NOT_YET } from "./executor.js";
 import { findInexactInteger, roundedInteger, writeArguments } from "./values.js";
@@ -25,13 +25,10 @@ async function persist(host, noun, body, { timeout, signal }, attempt, mayRetry 
             const hasTime = deadline - performance.now() > 2 * RETRY_MS;
             if (!hasTime || host.isClosed || !isTransient(error) || !mayRetry(error)) {
                 const size = Buffer.byteLength(body);
-                throw explain(error, {
-                    noun,
-                    timeout,
-                    size,
-                    target: host.program,
-                    isService: true,
-                });
+                explain(error, { noun, timeout, size, target: host.program, isService: true });
+                const why = error instanceof NeverSent && host.whyNoReplica?.();
+                const hint = `This process does not run the replica, because ${why}`;
+                throw why ? reword(error, `${error.message}. ${hint}`) : error;
             }
         }
         await sleep(RETRY_MS);
@@ -57,7 +54,12 @@ export function read(host, body, options) {
     );
 }
 
-export function bodyOf(name, args = {}, key = undefined) {
+/* `values` are all that the program has passed. A second one may be the index from map(). */
+export function bodyOf(name, [args = {}, more], key) {
+    if (typeof more === "object" && more !== null)
+        throw new TypeError(
+            `${name} takes one object with its arguments. Pass call options to using()`,
+        );
     const tail = key === undefined ? "" : `,"key":${JSON.stringify(key)}`;
     return `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
 }
@@ -123,7 +125,7 @@ function watch(host, body, options) {
     };
 }
 
-/* `options` are those of using(), with a timeout. `host` has the `client`, and `isClosed`. */
+/* `options` are those of using(), with a timeout. `host` is a service of the Host. */
 export function makeCaller(definition, host, options) {
     const caller = {
         watch: {},
@@ -134,11 +136,11 @@ export function makeCaller(definition, host, options) {
         },
     };
     for (const name of definition.commands.keys())
-        caller[name] = async (args) =>
-            resultOf(append(host, bodyOf(name, args, options.key), options));
+        caller[name] = async (...values) =>
+            resultOf(append(host, bodyOf(name, values, options.key), options));
     for (const name of definition.queries.keys()) {
-        caller[name] = async (args) => resultOf(read(host, bodyOf(name, args), options));
-        caller.watch[name] = (args) => watch(host, bodyOf(name, args), options);
+        caller[name] = async (...values) => resultOf(read(host, bodyOf(name, values), options));
+        caller.watch[name] = (...values) => watch(host, bodyOf(name, values), options);
     }
     return caller;
 }

@@ -31,6 +31,7 @@ import { isMainThread } from "node:worker_threads";
 import { addon } from "../addon.cjs";
 import { STATUS, errorOf } from "../errors.js";
 import { initKeys, readPeers } from "../nodes.js";
+import { own } from "./catalog.js";
 
 export const SOLO = "solo"; // the name of a replica without a peers file
 const SOLO_PORTS = [10000, 20000]; // in the ephemeral range, a client could connect to itself
@@ -195,7 +196,7 @@ export class Election {
     /* The stored schema when the replica was last ready, unless its log has been removed. */
     lastSchema(service) {
         const hasLog = servicesIn(this.#directory).includes(service);
-        return hasLog ? this.#read("replica.json")?.schemas?.[service] : undefined;
+        return hasLog ? own(this.#read("replica.json")?.schemas ?? {}, service) : undefined;
     }
 
     /* ---- a replica without a peers file ---- */

@@ -5,7 +5,7 @@
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { inspect, types } from "node:util";
-import { isKey } from "../arguments.js";
+import { isKey, ownOptions } from "../arguments.js";
 import { CODE_FAILED, MeshError, Refused, STATUS, printError } from "../errors.js";
 import { CANNOT_APPLY } from "../log.js";
 import * as admin from "./admin.js";
@@ -57,6 +57,8 @@ function parse(body) {
 const isCall = (message, members) =>
     isPlainObject(message) &&
     typeof message.call === "string" &&
+    (message.args === undefined || isPlainObject(message.args)) &&
+    (message.optional === undefined || Array.isArray(message.optional)) &&
     Object.keys(message).every((name) => members.includes(name));
 
 const success = (json) => ({ code: 0, reply: JSON.stringify(json ?? null) });
@@ -253,7 +255,7 @@ export class Executor {
     /* ---- calls ---- */
 
     #command(message, rounded, store, stamp) {
-        const { call: name, args = {}, key } = message;
+        const { call: name, args = {}, key } = ownOptions(message);
         if (key !== undefined && !isKey(key))
             throw new Refused(
                 MALFORMED,
@@ -459,7 +461,7 @@ export class Executor {
             this.#whyNotYet = `this release of ${this.definition.name} is starting`;
             const schema = readSchema(store);
             try {
-                if (isSame(schema.fields, merge(this.definition, schema)))
+                if (schema && isSame(schema.fields, merge(this.definition, schema)))
                     this.#catalog = new Catalog(schema);
             } catch (error) {
                 if (!(error instanceof MeshError)) throw error;

@@ -10,7 +10,7 @@ import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
-import { explain } from "../explain.js";
+import { explain, reword } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { merge } from "./deploy.js";
 import { Election, SEVERAL, checkDirectory, servicesIn } from "./election.js";
@@ -23,6 +23,7 @@ const RETRY_MS = 2000; // after a failure of the replica
 const JOB_RETRY_MS = 1000;
 const FIRST_REPORT_MS = 2000; // of what open() waits for
 const REPORT_MS = 5000;
+const WHY_SOLO = "Without `name` or ZMQNET_NAME, a replica is called solo";
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
 
@@ -44,12 +45,14 @@ export class Host {
     #closing = new AbortController();
     #running;
 
-    /* `services` are from hostedOf(). The host sets their `client` and `isClosed`. */
+    /* `services` are from hostedOf(). The host sets their `client`, `isClosed` and
+     * `whyNoReplica`. */
     constructor(services, settings) {
         this.#services = services;
         this.#name = services.map(({ definition }) => definition.name).join(", ");
         this.#programs = services.map(({ program }) => program);
         this.#settings = settings;
+        for (const service of services) service.whyNoReplica = () => this.#election?.whyNot;
     }
 
     get isReplica() {
@@ -227,8 +230,10 @@ export class Host {
         try {
             this.#replica = new RunningReplica(this.#services, this.#settings);
         } catch (error) {
-            const { peers, name } = this.#settings;
+            const { peers, name, isSolo } = this.#settings;
             if (error.status === STATUS.ENOPEER) checkListed(peers, name);
+            if (isSolo && error.status === STATUS.ECONFIG)
+                reword(error, `${error.message}. ${WHY_SOLO}`);
             throw error;
         }
     }
@@ -293,6 +298,10 @@ function checkListed(peers, name) {
 }
 
 function stampOf(path) {
-    const status = statSync(path, { throwIfNoEntry: false });
-    return status && `${status.ino} ${status.mtimeMs} ${status.size}`;
+    try {
+        const { ino, mtimeMs, size } = statSync(path);
+        return `${ino} ${mtimeMs} ${size}`;
+    } catch {
+        return undefined; // the replica and the clients keep the peers that they have
+    }
 }

@@ -466,7 +466,8 @@ export interface OpenOptions {
     /** The file that contains the secret key. The default is `$ZMQNET_KEY`, or else `keys/NAME.key`
      * beside the peers file. Without a replica name, that file is `keys/client.key`. */
     keyFile?: string;
-    /** If false, this process is only a client, and never runs the replica. */
+    /** If false, this process is only a client, and never runs the replica. Without `peers`, it
+     * calls the sole replica in `dataDir`, or else the replicas in `./peers.json`. */
     replica?: boolean;
     /** The timeout of each call including its retries, in whole milliseconds from 1 to 300000. The
      * default is 10000. */

@@ -2,8 +2,8 @@
 /* open() and openAll(), and how their options and the environment become settings. */
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { SERVICE_RULES, checkOptions } from "../arguments.js";
-import { STATUS, errorOf } from "../errors.js";
+import { SERVICE_RULES, checkOptions, ownOptions } from "../arguments.js";
+import { STATUS, errorOf, printError } from "../errors.js";
 import { makeCaller } from "./calls.js";
 import { own } from "./catalog.js";
 import { Definition } from "./definition.js";
@@ -48,10 +48,16 @@ const flag = (name) => !/^(0|false)$/i.test(variable(name) ?? "0");
 /* The replica may start here long after the program has changed its directory. */
 const absolute = (path) => path && resolve(path);
 
+/* Whether there is a ./peers.json, and no sole replica has written its own into this directory. */
+const hasOnlyOuterPeers = (directory) =>
+    existsSync("peers.json") && !existsSync(join(directory, "peers.json"));
+
 function placeOf(options, directory) {
     const name = options.name ?? variable("ZMQNET_NAME");
     const named = options.peers ?? variable("ZMQNET_PEERS") ?? variable("PEERS_PATH");
-    if (name === undefined && named === undefined) {
+    // A client has no other service to mean.
+    const isClientOfFile = options.replica === false && hasOnlyOuterPeers(directory);
+    if (name === undefined && named === undefined && !isClientOfFile) {
         const keyFile = join(directory, "keys", `${SOLO}.key`);
         return { isSolo: true, name: SOLO, peers: join(directory, "peers.json"), keyFile };
     }
@@ -64,7 +70,7 @@ function placeOf(options, directory) {
 
 /* Checks the options, and returns what is particular to each service. */
 export function hostedOf(definitions, given = {}) {
-    const byName = OF_EACH.filter((option) => isPlainObject(given?.[option]));
+    const byName = OF_EACH.filter((option) => isPlainObject(own(given ?? {}, option)));
     for (const option of byName)
         for (const key of Object.keys(given[option]))
             if (!definitions.some(({ name }) => name === key))
@@ -131,7 +137,8 @@ function defaultDirectory(hosted) {
 }
 
 /* What the services share. */
-export function settingsOf(hosted, options) {
+export function settingsOf(hosted, given) {
+    const options = ownOptions(given);
     const directory = resolve(
         options.dataDir ?? variable("ZMQNET_DATA") ?? defaultDirectory(hosted),
     );
@@ -154,10 +161,17 @@ export function settingsOf(hosted, options) {
 /* As openAll(), but also in a tool. */
 export async function start(definitions, options) {
     const hosted = hostedOf(definitions, options);
-    const host = new Host(hosted, settingsOf(hosted, options));
-    const { timeout = TIMEOUT_MS } = options;
+    const settings = settingsOf(hosted, options);
+    if (settings.isSolo && hasOnlyOuterPeers(settings.directory))
+        printError(
+            `${hosted.map(({ program }) => program).join(", ")} is starting as a new service in ` +
+                `${settings.directory}, and ignores ./peers.json. To run one of the replicas in ` +
+                "that file, set `name` or ZMQNET_NAME. To be their client, pass `replica: false`",
+        );
+    const host = new Host(hosted, settings);
+    const { timeout = TIMEOUT_MS } = ownOptions(options);
     for (const service of hosted)
-        service.caller = makeCaller(service.definition, service, { timeout });
+        service.caller = makeCaller(service.definition, service, ownOptions({ timeout }));
     await host.open();
     return hosted.map(({ caller, client, program }) => ({
         ...caller,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* sandbox(): runs a service in the calling thread, for a unit test. */
-import { types } from "node:util";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, STATUS, errorOf } from "../errors.js";
 import { tooLarge } from "../explain.js";
@@ -59,7 +58,7 @@ export class Sandbox {
             },
             advance: (ms = 0, options) => drive(this.#advance(ms, options)),
             work: () => work.itemsInOrder(world.store).map(work.describe),
-            using: (given) => this.handle(checkOptions(given, ["key"], SERVICE_RULES).key),
+            using: (given) => this.handle(checkOptions(given, ["key"], SERVICE_RULES).key ?? key),
             upgrade: (definition) => this.#upgrade(definition),
         };
         const calls = this.#calls(key);
@@ -79,10 +78,12 @@ export class Sandbox {
         const [world, { commands, queries }] = [this.#world, this.#executor.definition];
         const calls = {};
         for (const name of commands.keys())
-            calls[name] = (args) => this.#resultOf(this.#execute(bodyOf(name, args, key)));
+            calls[name] = (...values) => this.#resultOf(this.#execute(bodyOf(name, values, key)));
         for (const name of queries.keys())
-            calls[name] = (args) =>
-                this.#resultOf(this.#executor.query(Buffer.from(bodyOf(name, args)), world.store));
+            calls[name] = (...values) =>
+                this.#resultOf(
+                    this.#executor.query(Buffer.from(bodyOf(name, values)), world.store),
+                );
         return calls;
     }
 
@@ -94,7 +95,7 @@ export class Sandbox {
                 this.#callerOfTask(checkOptions(given, names, SERVICE_RULES).key ?? key),
         };
         for (const [name, call] of Object.entries(this.#calls(key)))
-            caller[name] = async (args) => call(args);
+            caller[name] = async (...values) => call(...values);
         return caller;
     }
 
@@ -193,9 +194,8 @@ export class Sandbox {
     }
 }
 
-export function sandbox(definition, { time = new Date(START_MS) } = {}) {
-    if (!types.isDate(time) || !(time.getTime() >= 0))
-        throw new TypeError("`time` must be a Date from 1970 on");
+export function sandbox(definition, options) {
+    const { time = new Date(START_MS) } = checkOptions(options, ["time"], SERVICE_RULES);
     const world = worldOf(new MemoryStore(), time.getTime());
     return new Sandbox(definition, world).handle();
 }

@@ -781,6 +781,24 @@ with replica(state=Rounds()) as alpha:
     )
 
 
+def test_a_text_is_not_taken_for_a_flag():
+    alone(
+        """
+with replica(state=Sum()) as alpha:
+    for name, call, *args in [
+        ("idempotent", client.send, "message"),
+        ("wait_all", alpha.send, "message"),
+        ("refusals", client.watch, "query"),
+        ("force", client.update_peers, "peers.json"),
+        ("force", client.reload, "alpha"),
+        ("ready", alpha.set_ready),
+        ("replace", zmqnet.Log, Sum(), "other"),
+        ("clients", zmqnet.Log, Sum(), "other"),
+    ]:
+        assert f"`{name}` must be True or False" in str(raised(call, *args, **{name: "false"})), name"""
+    )
+
+
 def test_an_append_leaves_no_options_to_the_next():
     alone(
         """

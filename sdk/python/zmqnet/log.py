@@ -17,7 +17,7 @@ from . import state as states
 from ._answers import Answer, logger
 from ._handle import Handle
 from ._threads import locked, pass_on_exit
-from .results import Error, Path, Refused, check, id_text
+from .results import Error, Path, Refused, check, check_flags, id_text
 from .state import Entry, File, Query, Shard, Shards, State, Writer
 from .status import LogEvent, convert
 
@@ -95,6 +95,14 @@ class Log:
             )
         if inspect.iscoroutinefunction(on_leadership):
             raise TypeError("`on_leadership` cannot be async. Make it a plain function")
+        check_flags(
+            replace=replace,
+            restore_as_copy=restore_as_copy,
+            restore_other_log=restore_other_log,
+            clients=clients,
+            leases=leases,
+            stop_on_divergence=stop_on_divergence,
+        )
         self.name = name
         self._state: typing.Any = state
         self._on_leadership = on_leadership

@@ -29,6 +29,7 @@ from .results import (
     Result,
     cause_text,
     check,
+    check_flags,
     error_of_retry,
     failure,
     retry_token_of,
@@ -81,6 +82,7 @@ def call_options(
         raise ValueError(
             f'`quorum` must be "all", "majority" or a number of replicas, not {quorum!r}'
         )
+    check_flags(idempotent=idempotent, wait_all=wait_all)
     return lib.Call(
         timeout_ms=to_ms(timeout),
         attempts=0 if attempts is None else in_range("attempts", attempts, 1, lib.ATTEMPTS_MAX),
@@ -330,6 +332,7 @@ class Node:
         retry cannot fix: ReplyLost, or an Error because the key is refused, the log no longer
         exists, or the watching replica is itself impaired."""
         to_ms(timeout)  # a wrong one fails here, and not in the loop
+        check_flags(refusals=refusals)
         new_query = functools.partial(self._query, to_bytes(query, "the query"), log, shard_key)
         self._handle.check()
         return Watch(self._handle, self._calls, new_query, timeout, refusals)
@@ -384,6 +387,7 @@ class Node:
                majorities.
 
         Raises Error if the update fails, in which case nothing is changed."""
+        check_flags(force=force)
         new = peers if isinstance(peers, Peers) else Peers.load(peers)
         path = os.fsencode(key) if key else self._key_path()
         diag = lib.Diag()
@@ -398,6 +402,7 @@ class Node:
         `force`. Returns the replica's Status after the reload.
 
         Raises Error on failure. At a client, NeverSent means that nothing was changed."""
+        check_flags(force=force)
         view, cause, diag = ctypes.c_void_p(), ctypes.c_int(), lib.Diag()
         timeout_ms = self._timeout_ms(timeout)
         code = self._block(lib.blocking.reload, encode(name), force, timeout_ms, view, cause, diag)

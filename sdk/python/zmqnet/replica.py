@@ -22,7 +22,7 @@ from ._threads import Dispatcher, Mailbox, Thread, locked
 from .log import Log
 from .node import Node, encode, in_range
 from .peers import Peers
-from .results import Error, Path, Refused, check, failure
+from .results import Error, Path, Refused, check, check_flags, failure
 from .state import Shards, State
 from .status import LogEvent, LogStatus, PeerEvent, Timings, convert, read_log_status, read_timings
 
@@ -529,6 +529,7 @@ class Replica(Node):
         """Allow or forbid /readyz to report the replica as ready. It is allowed initially.
 
         Raises Error if the replica is not running. Does nothing without the option `http`."""
+        check_flags(ready=ready)
         self._tell_http("http_ready", ready)
 
     def log_line(self, id: str, text: str, level: int = logging.INFO) -> None:

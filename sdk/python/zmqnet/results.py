@@ -217,6 +217,13 @@ def to_bytes(value: object, what: str) -> bytes:
     raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
 
 
+def check_flags(**flags: object) -> None:
+    """A text such as "false", from a configuration file or a request, would count as true."""
+    for name, value in flags.items():
+        if value not in (True, False):
+            raise TypeError(f"`{name}` must be True or False, not {value!r:.60}")
+
+
 def refusal_of(refused: Refused) -> tuple[int, bytes]:
     """The code and the reply. Checked again: a subclass may have set them."""
     valid = Refused(refused.code, refused.text)

@@ -14,7 +14,7 @@ import typing
 from .. import _library as lib
 from .._answers import logger
 from ..node import to_ms
-from ..results import Error, Path
+from ..results import Error, Path, check_flags
 from . import process
 from .definition import Definition
 from .election import SOLO, services_in
@@ -142,6 +142,10 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     definitions = [Definition(cls) for cls in services]
     options = DEFAULTS | options
     to_ms(options["timeout"])
+    check_flags(replica=options["replica"])
+    limit = options["ready_timeout"]
+    if limit is not None and not (isinstance(limit, (int, float)) and limit >= 0):
+        raise ValueError(f"`ready_timeout` must be a number of seconds or None, not {limit!r}")
     if launcher.intercepted is not None:
         launcher.intercepted.append((services, options))
         return Services({cls: Unopened() for cls in services})
@@ -252,9 +256,11 @@ def path_of(given: Path | None, variable: str) -> pathlib.Path | None:
     return pathlib.Path(found).absolute() if found else None
 
 
-def flag_of(given: bool | None, variable: str) -> bool:
-    is_set = os.environ.get(variable, "").lower() not in ("", "0", "false")
-    return is_set if given is None else given
+def flag_of(name: str, given: bool | None, variable: str) -> bool:
+    if given is None:
+        return os.environ.get(variable, "").lower() not in ("", "0", "false")
+    check_flags(**{name: given})
+    return given
 
 
 def hosted_of(definition: Definition, services: tuple[type, ...], options: Options) -> Hosted:
@@ -266,18 +272,21 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
         return options[name].get(definition.cls)
 
     program = own("program") or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
-    if (own("records_bytes_max") or 0) < 0:
+    records_bytes_max = own("records_bytes_max") or 0
+    if not isinstance(records_bytes_max, int) or records_bytes_max < 0:
         raise ValueError("`records_bytes_max` must be a positive number of bytes")
     to_ms(own("run_timeout"), name="run_timeout")
     return Hosted(
         definition,
         program,
-        replace=flag_of(own("replace"), "ZMQNET_REPLACE"),
+        replace=flag_of("replace", own("replace"), "ZMQNET_REPLACE"),
         restore=path_of(own("restore"), "ZMQNET_RESTORE"),
-        restore_as_copy=flag_of(options["restore_as_copy"], "ZMQNET_RESTORE_AS_COPY"),
-        records_bytes_max=own("records_bytes_max") or 0,
+        restore_as_copy=flag_of(
+            "restore_as_copy", options["restore_as_copy"], "ZMQNET_RESTORE_AS_COPY"
+        ),
+        records_bytes_max=records_bytes_max,
         run_timeout=own("run_timeout") or RUN_TIMEOUT_SECONDS,
-        is_paused=flag_of(own("paused"), "ZMQNET_PAUSED"),
+        is_paused=flag_of("paused", own("paused"), "ZMQNET_PAUSED"),
     )
 
 
