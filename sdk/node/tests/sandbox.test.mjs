@@ -224,33 +224,7 @@ test("a long scan keeps a row while the command refers to any object in it", () 
     look(box, (s) => assert.deepEqual([...s.t.all().lt(4)], expected));
 });
 
-test("a key stores results and refusals but not failures", async () => {
-    const box = sandbox(define(() => ({ n: 0 })));
-    const keyed = (key, act) => command(box.using({ key }), act);
-    fails(() => keyed("a", (s) => s.n++ + null.x), /TypeError/);
-    for (const _ of [1, 2]) keyed("a", (s) => s.n++);
-    assert.throws(() => box.using({ key: "a" }).do({ other: 1 }), { code: 422 });
-    for (const text of ["first", "second"])
-        assert.throws(
-            () =>
-                keyed("b", (s) => {
-                    s.n++;
-                    throw new Refused(409, text);
-                }),
-            { text: "first" },
-        );
-    for (const [ms, n] of [
-        [24 * 3600e3, 1],
-        [1, 2],
-    ]) {
-        box.advance(ms);
-        keyed("a", (s) => s.n++);
-        assert.equal(
-            look(box, (s) => s.n),
-            n,
-        );
-    }
-
+test("the oldest keys make room", async () => {
     const { addOutcome, findOutcome } = await importInternal("service/idempotency.js");
     const { MemoryStore } = await importInternal("service/store.js");
     for (const [reply, kept] of [

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { beforeEach, test } from "node:test";
 import * as zmqnet from "zmqnet";
-import { Failed, Refused, Stop, context, open, service } from "zmqnet";
+import { Failed, Refused, Stop, context, open } from "zmqnet";
 import { until } from "./support/replicas.mjs";
 import { enterScratchDirectory } from "./support/scratch.mjs";
 import { oneTea, shop, tea } from "./support/shop.mjs";
@@ -43,7 +43,6 @@ test("a service without any setup serves commands, queries and watches", async (
     });
     let s = await open(Shop, { timeout: 60000 });
     assert.equal(s.isReplica, true);
-    assert.equal(fs.statSync("shop.data").mode & 0o777, 0o700);
     assert.equal(zmqnet.readPeers("shop.data/peers.json").security, "required");
 
     const watch = s.watch.left(tea);
@@ -145,42 +144,12 @@ test("no entry stops a replica", async () => {
     for (const what of ["file", "stack", "getter", "null", "text", "proxy", "cause", "code"])
         await assert.rejects(s.raise({ what }), Failed, what);
 
-    const schema = JSON.parse((await s.client.read('{"schema": null}')).reply);
-    const step = (secret) =>
-        JSON.stringify({
-            step: "announce",
-            revision: schema.revision,
-            schema: { ...schema, version: 9 },
-            secret,
-        });
     const add = (args) => `{"call": "add", "args": ${args}}`;
     const malformed = [
-        "",
-        "{",
-        "null",
-        "[]",
-        "7",
-        "{}",
-        Buffer.from('{"call": "\xff"}', "latin1"),
-        '{"call": 1}',
-        '{"call": "add", "more": 1}',
-        '{"call": "add", "__proto__": {}}',
-        '{"call": "add", "key": 1}',
-        '{"call": "add", "key": ""}',
-        `{"call": "add", "key": "${"k".repeat(256)}"}`,
-        add("null"),
-        add("[]"),
         add('{"item": "tea", "n": 1e999}'),
         add('{"item": "tea", "n": 9007199254740993}'),
         add('{"a": [{"__proto__": {}}]}'),
         add(`{"item": ${"[".repeat(300000)}${"]".repeat(300000)}}`),
-        '{"schema": 1}',
-        '{"schema": {}}',
-        '{"schema": null, "more": 1}',
-        step(undefined),
-        step(""),
-        step("0".repeat(32)),
-        step({}),
     ];
     for (const body of malformed)
         for (const call of ["append", "read"])
@@ -189,14 +158,6 @@ test("no entry stops a replica", async () => {
                 { code: 400 },
                 `${call} ${body.slice(0, 200)}`,
             );
-    for (const name of ["__proto__", "constructor", "toString", "", "x".repeat(1000000)])
-        for (const call of ["append", "read"])
-            await assert.rejects(s.client[call](JSON.stringify({ call: name })), { code: 501 });
-    await assert.rejects(s.client.append('{"call": "left"}'), { code: 400, message: /is a query/ });
-    await assert.rejects(s.client.read('{"call": "add"}'), { code: 400, message: /is a command/ });
-
-    for (const name of ["__proto__", "constructor", "é\0\n"])
-        assert.equal(await s.using({ key: name }).add({ item: name, n: 1 }), 1);
     const nested = (levels) =>
         `{"item": "deep", "n": 1, "a": ${"[".repeat(levels - 1)}0${"]".repeat(levels - 1)}}`;
     await assert.rejects(s.client.append(add(nested(191))), { code: 400 });
@@ -228,33 +189,13 @@ test("text of any length is stored and returned unchanged", async () => {
     await s.close();
 });
 
-test("a backup has the records and the keys", async () => {
+test("a restored backup is migrated", async () => {
     let s = await open(shop(), { timeout: 60000 });
     await s.using({ key: "k" }).add(oneTea);
     await s.client.backup("last.backup");
     await s.close();
     s = await open(shop(2), { timeout: 60000, dataDir: "restored", restore: "last.backup" });
     assert.deepEqual([await s.using({ key: "k" }).add(oneTea), await s.news()], [1, [0, 1]]);
-    await s.close();
-});
-
-test("a full store refuses to grow", async () => {
-    const s = await open(
-        shop(1, {
-            commands: {
-                fill() {
-                    for (let i = 0; i < 9999; i++) this.stock.set(`${i}`, i);
-                },
-            },
-        }),
-        { timeout: 60000, recordsBytesMax: 100000 },
-    );
-    await assert.rejects(
-        s.fill(),
-        (error) =>
-            error instanceof Failed && error.kind === "ENOSPACE" && /limit/.test(error.message),
-    );
-    assert.equal(await s.add(oneTea), 1);
     await s.close();
 });
 
@@ -275,28 +216,6 @@ test("a closed watch is cancelled at the replica", async (t) => {
     await held(100);
     await Promise.all(watches.map((watch) => watch.return()));
     await held(0);
-    await s.close();
-});
-
-test("a renamed service keeps its data, and a namesake is refused", async () => {
-    let s = await open(shop(), { timeout: 60000 });
-    await s.add(oneTea);
-    await assert.rejects(
-        open(service({ name: "Shop", state: () => ({ sent: 0 }) })),
-        /Shop shares no field with the stored data/,
-    );
-    assert.ok(s.isReplica);
-    await s.close();
-    const Store = shop(1, { name: "Store" });
-    await assert.rejects(
-        open(Store, { dataDir: "shop.data" }),
-        /has the data of the service Shop.*program: "Shop"/,
-    );
-    s = await open(Store, { timeout: 60000, program: "Shop" });
-    assert.deepEqual(
-        [await s.left(tea), (await s.client.status("solo")).logs[0].name],
-        [1, "Shop"],
-    );
     await s.close();
 });
 

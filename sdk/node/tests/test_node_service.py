@@ -5,8 +5,6 @@ service.test.mjs has what needs only one process, sandbox.test.mjs what needs no
 test_node_types.py the types.
 """
 
-import signal
-
 import pytest
 
 from support import nodejs, python
@@ -30,15 +28,6 @@ def assert_once_each(results, total):
 
 
 # ---- one process ----
-
-
-@pytest.mark.quick
-def test_open_reports_wrong_options_and_copes_with_busy_ports():
-    with Mesh(3, run=0) as mesh:
-        nodejs.run(
-            mesh,
-            "open_failures.mjs",
-        )
 
 
 @pytest.mark.parametrize(
@@ -134,53 +123,6 @@ def test_calls_watches_and_the_leaders_task_survive_a_takeover():
         assert second("s.close().then(() => leaderships.map(({ signal }) => signal.aborted))") == [
             True
         ]
-
-
-@pytest.mark.slow
-def test_a_call_without_an_answer_ends_at_its_timeout_or_at_close():
-    with Mesh(1, run=0) as mesh:
-        replica, caller = nodejs.Worker(mesh).opened(), nodejs.Worker(mesh, replica=False).opened()
-        caller("s.add(oneTea)")
-        replica.proc.pause()
-        caller(
-            "void (load = s.using({ timeout: 300000 }).add(oneTea).catch((error) => error.name))"
-        )
-        assert caller.attempt("s.using({ timeout: 300 }).add(oneTea)")["error"].startswith(
-            ("Unknown", "NeverSent")
-        )
-        assert caller("s.close().then(() => load)") in ("Unknown", "NeverSent", "MeshError")
-
-
-@pytest.mark.slow
-def test_new_code_takes_over_and_old_code_does_not_take_it_back():
-    with Mesh(1, run=0) as mesh:
-        code = "shop(1, {{ queries: {{ code: () => '{}' }} }})".format
-        old = nodejs.Worker(mesh, code("old")).opened()
-        old("startLoad()")
-        new = nodejs.Worker(mesh, code("new")).opened()
-        assert new("s.code()") == "new" and new("s.isReplica")
-        new.proc.kill()
-        holds_for(lambda: not old("s.isReplica"), 1, "the old code waits")
-        nodejs.Worker(mesh, code("new")).opened()
-        old.wait_for_load()
-        assert old("s.code()") == "new"
-        assert_once_each(old("stopLoad()"), old("s.left(tea)"))
-
-
-@pytest.mark.slow
-def test_new_code_that_is_gone_before_it_was_ready_leaves_the_replica_to_the_old():
-    with Mesh(1, run=0) as mesh:
-        code = "shop(1, {{ queries: {{ code: () => '{}' }} }})".format
-        old = nodejs.Worker(mesh, code("old")).opened()
-        old.proc.pause()
-        claim = (mesh.dir / "shop.data/claim.json").read_text
-        of_old = claim()
-        killed = nodejs.Worker(mesh, code("new"))
-        wait_until(lambda: claim() != of_old, 30, "the claim of the new code")
-        killed.proc.kill()
-        assert "not ready" in nodejs.Worker(mesh, code("new"), readyTimeout=100).refusal()
-        old.proc.signal(signal.SIGCONT)
-        holds_for(lambda: old("s.isReplica"), 1, "the old code is the replica")
 
 
 @pytest.mark.slow
@@ -288,36 +230,6 @@ def test_a_migration_that_throws_changes_nothing_and_is_reported():
             workers["alpha"]("s.news()") == [0, 2]
             and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
         )
-
-
-@pytest.mark.slow
-@pytest.mark.limit(120)
-def test_a_service_keeps_its_data_when_it_grows_from_one_replica_to_three():
-    with Mesh(3, run=0, keyed=True) as mesh:
-        for earlier in (
-            "shop(1, { commands: { old() {} } })",
-            "shop(1, { commands: { old: () => 1 }, fields: { a: 1 } })",
-        ):
-            solo = nodejs.Worker(mesh, earlier).opened()
-            solo("s.old()")
-            solo.stop()
-        solo = nodejs.Worker(mesh).opened()
-        solo("s.using({ key: 'first' }).add(oneTea)")
-        solo.stop()
-        alpha = nodejs.Worker(mesh, name="alpha")
-        others = [nodejs.member(mesh, name) for name in ("bravo", "charlie")]
-        for worker in alpha, *others:
-            worker.opened()
-        wait_until(
-            lambda: [m["role"] for m in log_of(mesh, "alpha")["members"]] == ["member"] * 3,
-            30,
-            "three members",
-        )
-        assert mesh.zmqnet("wait", "-t", "60s", seconds=60).code == 0
-        assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
-        alpha.proc.kill()
-        assert others[0]("s.using({ key: 'first' }).add(oneTea)") == 1
-        assert others[1]("s.add(oneTea)") == 2
 
 
 # ---- other languages ----

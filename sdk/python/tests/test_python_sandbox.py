@@ -504,22 +504,12 @@ def throw(error):
 @pytest.mark.parametrize(
     "body, code, text",
     [
-        (b"", 400, "a call is JSON"),
-        (b"\xff", 400, "a call is JSON"),
-        (b"[" * 100_000, 400, "a call is JSON"),
-        (b'["add"]', 400, "a call is JSON"),
-        (b'{"call": ["add"]}', 400, "a call is JSON"),
-        (b'{"call": "add", "args": ["tea"]}', 400, "a call is JSON"),
-        (b'{"call": "add", "args": {"item": "tea"}, "keys": "k"}', 400, "a call is JSON"),
-        (b'{"call": "add", "args": {"item": "tea"}, "optional": "n"}', 400, "a call is JSON"),
         (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "half of a surrogate pair"),
         (
             b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 5000),
             400,
             "a call is JSON",
         ),
-        (b'{"call": "add", "args": {"item": "tea"}, "key": 1}', 400, "a key must be a string"),
-        (b'{"call": "add", "args": {"item": "tea"}, "key": ""}', 400, "a key must be a string"),
         (b'{"call": "add"}', 400, "add.item is missing"),
         (
             b'{"call": "add", "args": {"item": "tea", "n": "1"}}',
@@ -557,11 +547,6 @@ def throw(error):
             501,
             "mark.point.z does not exist in this release",
         ),
-        (b'{"call": "peek", "args": {"how": "1"}}', 400, "peek is a query"),
-        (b'{"call": "__init__"}', 501, "has no command '__init__'"),
-        (b'{"schema": null}', 400, "a call is JSON"),
-        (b'{"step": "announce", "revision": "", "schema": {}}', 400, "a call is JSON"),
-        (b'{"step": "migrate", "revision": "", "secret": ""}', 400, "a call is JSON"),
     ],
     ids=lambda value: str(value)[:60],
 )
@@ -797,7 +782,7 @@ def test_the_watchdog_interrupts_a_call_and_no_later_one(catches):
 # ---- idempotency keys ----
 
 
-def test_a_key_runs_once():
+def test_a_key_ignores_defaults_and_the_order_of_a_set():
     shop = Sandbox(Shop)
     assert call(shop, "add", "k", item="tea") == (0, "1")
     assert call(shop, "add", item="tea") == (0, "2")
@@ -812,24 +797,11 @@ def test_a_key_runs_once():
     assert look(shop, lambda s: (s.stock, len(s.points))) == ({"tea": 2}, 1)
 
 
-def test_a_key_stores_a_refusal_without_the_changes():
-    shop = Sandbox(Shop)
-    how = "throw(Refused(409, random.random()))"
-    assert (
-        call(shop, "fail", "k", how=how)
-        == call(shop, "fail", "k", how=how)
-        != call(shop, "fail", how=how)
-    )
-    assert look(shop, lambda s: (s.stock, len(s.points))) == ({}, 0)
-
-
-def test_a_key_does_not_store_a_failure():
-    source = "class S:\n n: int = 0\n @zmqnet.command\n def add(self) -> int:\n  self.n += 1\n  return self.n // {}"
-    broken = Sandbox(define(source.format(0)))
-    assert call(broken, "add", "k")[0] == FAILED
-    fixed = broken.upgrade(define(source.format(1)))
-    assert call(fixed, "add", "k") == call(fixed, "add", "k") == (0, "1")
-    assert call(fixed.upgrade(define("class S:\n n: int = 0")), "add", "k") == (0, "1")
+def test_a_key_outlasts_its_command():
+    source = "class S:\n n: int = 0\n @zmqnet.command\n def add(self) -> int:\n  return 1"
+    first = Sandbox(define(source))
+    assert call(first, "add", "k") == (0, "1")
+    assert call(first.upgrade(define("class S:\n n: int = 0")), "add", "k") == (0, "1")
 
 
 def test_a_malformed_call_does_not_use_up_its_key():
@@ -838,13 +810,9 @@ def test_a_malformed_call_does_not_use_up_its_key():
     assert call(shop, "add", "k", item="tea") == (0, "1")
 
 
-def test_a_key_is_kept_for_a_day():
+def test_the_records_of_an_expired_key_are_deleted():
     shop = Sandbox(Shop)
-    replies = []
-    for seconds in 0, 24 * 3600, 0.001:
-        shop.advance(seconds)
-        replies.append(call(shop, "add", "k", item="tea")[1])
-    assert replies == ["1", "1", "2"]
+    call(shop, "add", "k", item="tea")
     shop.advance(25 * 3600)
     call(shop, "add", "other", item="tea")
     assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
@@ -1470,7 +1438,7 @@ def test_old_code_fails_only_for_the_records_with_a_new_enum_member():
     assert rows(new) == {0: ("x",), 1: ("y",)}
 
 
-def test_an_index_is_built_in_batches_while_commands_run(monkeypatch):
+def test_a_step_of_a_build_may_be_repeated(monkeypatch):
     def three_at_a_time(found):
         for n, (key, record) in enumerate(found):
             yield key, (record if n < 3 else None)
@@ -1494,20 +1462,6 @@ def test_an_index_is_built_in_batches_while_commands_run(monkeypatch):
     assert steps_n > 8 and look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(
         rows(new).values(), reverse=True
     )
-
-
-def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later():
-    old, new_class = Sandbox(row_release("a: int")), row_release(
-        "a: int", "i = zmqnet.index(t, lambda r: r.a, unique=True)"
-    )
-    put_row(old, 0, 7), put_row(old, 1, 7)
-    with pytest.raises(
-        zmqnet.Error,
-        match="the index i cannot be built: a must be unique in t, but two rows have 7",
-    ):
-        old.upgrade(new_class)
-    put_row(old, 2, 7), put_row(old, 2, 8), put_row(old, 1, 9)
-    assert look(old.upgrade(new_class), lambda s: list(s.i.range().keys())) == [0, 2, 1]
 
 
 # ---- migrations ----

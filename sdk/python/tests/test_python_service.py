@@ -4,7 +4,6 @@
 import itertools
 import json
 import re
-import stat
 import subprocess
 import sys
 
@@ -153,7 +152,7 @@ def test_a_result_of_none_for_an_int_fails_the_command():
 
 
 @pytest.mark.quick
-def test_a_service_begins_with_no_set_up():
+def test_typed_calls_and_the_command_line_reach_a_service():
     with Mesh(run=0) as mesh:  # whose peers.json is not named, and so not used
         program = Program(mesh, V1)
         assert (
@@ -176,7 +175,6 @@ def test_a_service_begins_with_no_set_up():
         assert program("shop.call(Shop.add, 'tea', key='k')").endswith(
             "Pass call options to using()"
         )
-        wait_until(lambda: program.proc.err.matching("ignores ./peers.json"), 10, "a warning")
         assert program("shop.call(Shop.add)").startswith(
             "TypeError Shop.add: missing a required argument: 'item'"
         )
@@ -188,11 +186,6 @@ def test_a_service_begins_with_no_set_up():
         assert program("shop.using(key='')").startswith("ValueError")
 
         directory = mesh.dir / "shop.data"
-        peers = json.loads((directory / "peers.json").read_text())
-        assert stat.S_IMODE(directory.stat().st_mode) == 0o700
-        assert (
-            peers["replicas"][0]["address"].startswith("127.0.0.1:") and peers["replicas"][0]["key"]
-        )
         command = ("-p", directory / "peers.json", "-t", "60s")
         assert (
             zmqnet(
@@ -213,9 +206,6 @@ def test_a_service_begins_with_no_set_up():
         assert (
             program("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')")
             == "(4, 4)"
-        )
-        assert "this client or replica is closed" in program(
-            "shop.close(), shop.call(Shop.left, 'tea')"
         )
 
 
@@ -244,20 +234,6 @@ with zmqnet.open(Shop, timeout=120) as shop:
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert proc.wait(60) == 0 and proc.out.all() == ["0", "True", "51", "51 51"]
-
-
-@pytest.mark.parametrize(
-    "options, environment, said",
-    [
-        ("peers='missing.json'", {}, "Error .*missing.json"),
-        ("", {"ZMQNET_PEERS": "missing.json"}, "Error .*missing.json"),
-        ("name='zulu'", {}, "Error .*has no replica 'zulu', only alpha, bravo, charlie"),
-    ],
-)
-def test_a_wrong_peers_file_is_an_error(options, environment, said):
-    with Mesh(run=0) as mesh:
-        assert re.match(said, Program(mesh, V1, options, **environment).answer())
-        assert not (mesh.dir / "shop.data").exists()
 
 
 def test_an_initial_state_of_the_wrong_type_is_refused():
@@ -365,19 +341,6 @@ def test_a_command_has_the_decimal_context_and_cannot_keep_its_tables():
         )
 
 
-def test_a_full_store_refuses_to_grow():
-    with Mesh(run=0) as mesh:
-        program = Program(mesh, UNRULY, "records_bytes_max=100_000")
-        for rows in 1100, 100_000:  # the first exceeds the limit only together with the schema
-            refused = program(
-                f"shop.call(Shop.run, 'self.rows.update(dict.fromkeys(range({rows}), 10 * chr(65)))')"
-            )
-            assert re.match(
-                "Failed run has failed, and nothing was changed: .*limit", refused
-            ), refused
-        assert program("shop.call(Shop.add, 'tea')") == "1"
-
-
 @pytest.mark.needs("loop devices")
 def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
     def add(key, timeout=120):
@@ -473,28 +436,6 @@ def test_a_notebook_runs_the_class_that_was_defined_last(kernel):
         assert proc.wait(60) == 0 and proc.out.all() == ["1", "2", "1", "3", "4"]
 
 
-def test_a_renamed_service_and_another_one_with_the_same_name():
-    store = V1.replace("class Shop", "class Store") + "Shop = Store\n"
-    with Mesh(run=0) as mesh:
-        first = Program(mesh, V1)
-        assert first("shop.call(Shop.add, 'tea')") == "1"
-        assert (
-            "Shop shares no field with the stored data, which has stock"
-            in Program(mesh, V1.replace("stock", "sent")).answer()
-        )
-        assert first("shop.is_replica") == "True"
-        first.end()
-        assert (
-            "open it with program='Shop'" in Program(mesh, store, "data_dir='shop.data'").answer()
-        )
-        assert (
-            Program(mesh, store, "program='Shop'")(
-                "shop.call(Shop.add, 'tea'), [*shop.client.status('solo').logs]"
-            )
-            == "(2, ['Shop'])"
-        )
-
-
 def test_the_directory_and_the_backup_of_an_unnamed_log_are_refused_untouched():
     earlier = """
 import zmqnet
@@ -521,63 +462,6 @@ with zmqnet.Replica("peers.json", "alpha", state=State(), data_dir="shop.data/lo
             "Error .*old.backup", Program(mesh, V1, "data_dir='new', restore='old.backup'").answer()
         )
         assert files() == before
-
-
-def test_open_says_what_it_waits_for():
-    with Mesh(run=0) as mesh:
-        assert re.match(
-            "Error Shop is not ready: this process is only a client of .*peers.json",
-            Program(mesh, V1, "peers='peers.json', ready_timeout=0.1").answer(),
-        )
-        alpha = replica(mesh, V1, "alpha")
-        wait_until(
-            lambda: alpha.proc.err.matching("Shop is not ready: .*bravo.*charlie"),
-            30,
-            "alpha names the others",
-        )
-        assert not alpha.proc.out.all()
-        replica(mesh, V1, "bravo"), replica(mesh, V1, "charlie")
-        assert alpha("shop.call(Shop.add, 'tea')") == "1"
-
-
-def test_calls_count_once_through_crashes():
-    with Mesh(run=0) as mesh:
-        programs = three(mesh, V1)
-        client = Program(mesh, V1, "replica=False")
-        assert programs["alpha"]("shop.using(key='k').call(Shop.add, 'tea', 5)") == "5"
-        client("load.start()")
-        for name in mesh.names:
-            before = int(client("load.calls"))
-            wait_until(lambda: int(client("load.calls")) > before, 30, "the load goes on")
-            programs[name].proc.kill()
-            programs[name] = replica(mesh, V1, name)
-            assert programs[name]("shop.using(key='k').call(Shop.add, 'tea', 5)") == "5"
-        for program in programs.values():
-            program.proc.kill()
-        programs = three(mesh, V1)
-        assert client("load.end()") == client("shop.call(Shop.left, 'load')")
-        assert programs["bravo"]("shop.using(key='k').call(Shop.add, 'tea', 6)").startswith(
-            "Refused 422 "
-        )
-
-
-def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
-    """The first try kills its replica."""
-    source = V1.replace(
-        "        return self.stock[item]\n",
-        """        if not os.path.exists("crashed"):
-            open("crashed", "w").close()
-            os.kill(os.getpid(), 9)
-        return self.stock[item]\n""",
-    )
-    with Mesh(run=0) as mesh:
-        first = Program(mesh, source)
-        assert first.answer() == "None"
-        assert (
-            Program(mesh, source)("shop.call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')")
-            == "(1, 1)"
-        )
-        assert first.proc.wait() == -9
 
 
 def test_a_rolling_deploy_migrates_the_data():
@@ -717,24 +601,7 @@ def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
         )
 
 
-def test_the_same_directory_grows_to_three_replicas():
-    with Mesh(run=0, keyed=True) as mesh:
-        for source in V1, CHANGED:
-            program = Program(mesh, source.replace("< 0", "< -5") if source is V1 else source)
-            assert program("shop.call(Shop.add, 'tea', -1 if 'count' not in dir(Shop) else 3)") in (
-                "-1",
-                "2",
-            )
-            program.end()
-        others = [replica(mesh, CHANGED, name) for name in ("alpha", "charlie")]
-        bravo = Program(mesh, CHANGED, ZMQNET_NAME="bravo")
-        assert bravo("shop.call(Shop.add, 'tea')") == "3" and is_healthy(mesh)
-        bravo.end()
-        assert [other("shop.call(Shop.add, 'tea')") for other in others] == ["4", "5"]
-        assert re.match("Error .*bravo", Program(mesh, CHANGED).answer())
-
-
-def test_a_backup_has_the_schema_and_the_keys():
+def test_a_restored_backup_is_checked_against_the_types_and_migrated():
     with Mesh(run=0) as mesh:
         program = Program(mesh, V1)
         assert (

@@ -612,49 +612,6 @@ def test_old_code_does_not_take_the_replica_back(project):
         assert project.console().call("all") == [["a", 1], ["b", 2]]
 
 
-def test_new_code_that_fails_to_start_gives_the_replica_back(project):
-    with project, socket.create_server(("127.0.0.1", project.port)):
-        old = project.console()
-        old.call("order", "a")
-        project.edit(2)
-        failing = [
-            project.start_console(listen=f"127.0.0.1:{project.port}").process for _ in range(2)
-        ]
-        for process in failing:
-            assert process.wait(30) == 1 and str(project.port) in process.err.all()[-1]
-        assert old.call("where") == [old.pid, 1] and old.call("all") == [["a", 1]]
-
-
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_new_code_that_gives_up_waiting_gives_the_replica_back(project, number):
-    with project:
-        old = project.console()
-        old.process.pause()
-        project.edit(2)
-        new = project.start_console().process
-        wait_until(
-            lambda: new.err.matching("not ready: .* another worker runs the replica"),
-            30,
-            "the new code says what it waits for",
-        )
-        new.signal(number)
-        assert new.wait(30) == -number
-        old.process.signal(signal.SIGCONT)
-        holds_for(lambda: old("shop.is_replica"), POLLS_SECONDS, "the old code is the replica")
-
-
-def test_a_port_that_is_taken_after_a_restart_is_replaced(project):
-    with project:
-        first, client = project.console(), project.console(replica=False)
-        client.call("order", "a")
-        port = project.replica_port()
-        stop(first.process)
-        with socket.create_server(("127.0.0.1", port)):
-            project.console()
-            assert project.replica_port() != port
-            assert client.call("order", "b") == 1 and client.call("count") == 2
-
-
 # ---- process pools ----
 
 POOLS = """

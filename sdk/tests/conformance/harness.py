@@ -18,11 +18,12 @@ HERE = pathlib.Path(__file__).parent
 
 
 class CallError(Exception):
-    """A request has raised an exception in the driver. `kind` is the name of its class."""
+    """A request has raised an exception in the driver. `kind` is the name of its class, and
+    `status` is the name of the library's status, such as ENOSPACE."""
 
-    def __init__(self, kind, code, text):
+    def __init__(self, kind, code, text, status=None):
         super().__init__(f"{kind}: {text}")
-        self.kind, self.code, self.text = kind, code, text
+        self.kind, self.code, self.text, self.status = kind, code, text, status
 
 
 class Instructions:
@@ -95,6 +96,21 @@ class Driver:
         """The options have the names and units that they have in Python."""
         self.ask("open", service=service, options=options)
         return self
+
+    def start(self, service, **options):
+        """Like open(), but does not wait. Calls get a timeout that suits a busy machine."""
+        self.send("open", service=service, options={"timeout": 120, **options})
+        return self
+
+    def ready(self):
+        """Waits for the end of start()."""
+        self.receive()
+        return self
+
+    def raw(self, kind, body):
+        """Sends bytes or JSON with the client's `append` or `read`. Returns the reply's JSON."""
+        data = body if isinstance(body, bytes) else json.dumps(body).encode()
+        return json.loads(self.ask("raw", kind=kind, hex=data.hex()))
 
     def close(self):
         self.ask("close")

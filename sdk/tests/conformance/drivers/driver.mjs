@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* The driver of the package for Node.js. ../README.md describes its requests and instructions. */
 import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, unlinkSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Refused, index, open, service, table } from "zmqnet";
+import { MeshError, Refused, Replica, index, open, service, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 
 const ROUNDS_MAX = 1000000;
@@ -134,6 +135,14 @@ function interpreter(state, variables = new Map()) {
                 return { error: error.message };
             }
         },
+        refuse(code, text) {
+            throw new Refused(code, evaluate(text));
+        },
+        crash(path) {
+            if (!existsSync(path)) return;
+            unlinkSync(path);
+            process.kill(process.pid, "SIGKILL");
+        },
     };
 
     function evaluate(expression) {
@@ -159,6 +168,7 @@ function translate(options) {
 }
 
 let handle;
+let pending; // the command of `begin`
 
 async function call({ request, program, options }) {
     const caller = Object.keys(options).length > 0 ? handle.using(translate(options)) : handle;
@@ -182,6 +192,27 @@ const requests = {
     relay: ({ program, value, options }) =>
         handle.using(translate(options)).relay({ program: JSON.stringify(program), value }),
     append: async ({ body }) => String((await handle.client.append(body)).reply),
+    begin(members) {
+        pending = call({ ...members, request: "command" });
+        pending.catch(() => {});
+    },
+    finish: () => pending,
+    async raw({ kind, hex }) {
+        const { reply } = await handle.client[kind](Buffer.from(hex, "hex"), { timeout: 120000 });
+        return String(reply);
+    },
+    backup: ({ path }) => handle.client.backup(path),
+    is_replica: () => handle.isReplica,
+    advance: ({ seconds }) => handle.advance(1000 * seconds),
+    gate({ path }) {
+        const { ask } = Replica.prototype;
+        Replica.prototype.ask = async function (name, message, options) {
+            const { step, revision } = JSON.parse(message);
+            if (step === "build" && !["*", revision].includes(readFileSync(path, "utf8")))
+                throw new MeshError("the gate is closed");
+            return ask.call(this, name, message, options);
+        };
+    },
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
@@ -190,6 +221,7 @@ for await (const line of createInterface({ input: process.stdin })) {
         console.log(JSON.stringify({ value: (await requests[members.request](members)) ?? null }));
     } catch (error) {
         const code = error instanceof Refused ? error.code : null;
-        console.log(JSON.stringify({ error: { kind: error.name, code, text: error.message } }));
+        const { name: kind, message: text, kind: status } = error;
+        console.log(JSON.stringify({ error: { kind, code, text, status } }));
     }
 }

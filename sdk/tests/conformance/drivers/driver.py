@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The driver of the package for Python. ../README.md describes its requests and instructions."""
 
+import concurrent.futures
 import copy
 import dataclasses
 import datetime
@@ -8,6 +9,8 @@ import decimal
 import itertools
 import json
 import re
+import os
+import pathlib
 import signal
 import sys
 import threading
@@ -228,6 +231,14 @@ class Interpreter:
         except Exception as error:
             return {"error": str(error)}
 
+    def _refuse(self, code, text):
+        raise zmqnet.Refused(code, self.evaluate(text))
+
+    def _crash(self, path):
+        if os.path.exists(path):
+            os.unlink(path)
+            os.kill(os.getpid(), signal.SIGKILL)
+
 
 # ---- requests ----
 
@@ -236,9 +247,9 @@ class Driver:
     handle = None
 
     def sandbox(self, service):
-        self.service = make_service(service)
+        cls = make_service(service)
         deploy = self.handle.upgrade if self.handle else zmqnet.testing.Sandbox
-        self.handle = deploy(self.service)
+        self.handle, self.service = deploy(cls), cls
 
     def open(self, service, options):
         self.service = make_service(service)
@@ -264,6 +275,39 @@ class Driver:
     def append(self, body):
         return self.handle.client.append(body).reply.decode()
 
+    def begin(self, program, options):
+        thread = concurrent.futures.ThreadPoolExecutor(1)
+        self.pending = thread.submit(self.command, program, options)
+
+    def finish(self):
+        return self.pending.result()
+
+    def raw(self, kind, hex):
+        return getattr(self.handle.client, kind)(bytes.fromhex(hex), timeout=120).reply.decode()
+
+    def backup(self, path):
+        return self.handle.client.backup(path)
+
+    def is_replica(self):
+        return self.handle.is_replica
+
+    def advance(self, seconds):
+        self.handle.advance(seconds)
+
+    def gate(self, path):
+        ask = zmqnet.Replica.ask
+
+        def gated_ask(replica, name, message, **options):
+            step = json.loads(message)
+            if step["step"] == "build" and pathlib.Path(path).read_text() not in (
+                "*",
+                step["revision"],
+            ):
+                raise zmqnet.Error("the gate is closed")
+            return ask(replica, name, message, **options)
+
+        zmqnet.Replica.ask = gated_ask
+
     def _call(self, method, program, options):
         handle = self.handle.using(**options) if options else self.handle
         return json.loads(handle.call(method, json.dumps(program)))
@@ -278,6 +322,7 @@ def main():
         except Exception as error:
             code = error.code if isinstance(error, zmqnet.Refused) else None
             reply = {"error": {"kind": type(error).__name__, "code": code, "text": str(error)}}
+            reply["error"]["status"] = error.name if isinstance(error, zmqnet.Error) else None
         print(json.dumps(reply), flush=True)
 
 

@@ -1,0 +1,247 @@
+# SPDX-License-Identifier: MIT
+"""Indexes that are added to a table with rows, and dropped again. SQLite is the oracle."""
+
+import contextlib
+import random
+import re
+import sqlite3
+
+import pytest
+
+from support.wait import wait_until
+
+from .harness import CallError, Driver, op
+
+pytestmark = pytest.mark.limit(180)
+
+BATCH_ROWS_MAX = 4096  # docs/reference/limits.md
+ROWS_N = 3 * BATCH_ROWS_MAX + 500  # so a build takes at least four batches on any machine
+OLD = {"tables": {"items": {"key": "str", "row": {"shop": "str", "n": "int"}}}}
+
+
+def with_index(unique=False):
+    index = {"table": "items", "fields": ["shop", "-n"], "unique": unique}
+    return {**OLD, "indexes": {"by_n": index}}
+
+
+class Items:
+    """The table of the service, and its copy in SQLite. The first rows have the even numbers."""
+
+    def __init__(self, caller):
+        self.caller = caller
+        self._random = random.Random(1)
+        self._sql = sqlite3.connect(":memory:")
+        self._sql.execute("CREATE TABLE items (key TEXT PRIMARY KEY, n INTEGER)")
+        for low in range(0, ROWS_N, 2000):
+            self.write({2 * i: 7919 * i % ROWS_N for i in range(low, min(low + 2000, ROWS_N))})
+
+    def write(self, changes):
+        """One command. `changes` maps the number of a row to its n, or to None to delete it."""
+        rows = [(f"k{number:06}", n) for number, n in changes.items()]
+        self.caller.command(
+            *(
+                op.delete("items", key)
+                if n is None
+                else op.set("items", key, {"shop": "a", "n": n})
+                for key, n in rows
+            )
+        )
+        self._sql.executemany("REPLACE INTO items VALUES (?, ?)", rows)
+        self._sql.execute("DELETE FROM items WHERE n IS NULL")
+
+    def write_around(self, cursor):
+        """Inserts, updates and deletes rows on both sides of the row with this number. That row
+        stays untouched, because a write would hide that the build has skipped it."""
+        changes = {}
+        for side in range(cursor - 2, -1, -2), range(cursor + 2, 2 * ROWS_N, 2):
+            for number in [*side[:2], *self._random.sample(side, min(4, len(side)))]:
+                is_deleted = len(changes) % 4 == 0
+                changes[number] = None if is_deleted else self._random.randrange(ROWS_N)
+                changes[number + 1] = self._random.randrange(ROWS_N)
+        self.write(changes)
+
+    def check_index(self):
+        expected = self._sql.execute("SELECT key, n FROM items ORDER BY n DESC, key").fetchall()
+        search = op.search("by_n", "a")
+        keys, count = self.caller.query(op.list(op.keys(search), op.count(search)))
+        assert set(keys) ^ {key for key, _ in expected} == set()
+        assert count == len(keys) == len(expected)
+        is_in_order = keys == [key for key, _ in expected]  # pytest's diff would take minutes
+        assert is_in_order
+
+
+class Cluster:
+    """Three replicas of the old release and a client. The test decides when each batch runs."""
+
+    def __init__(self, mesh, language):
+        self._mesh, self._language = mesh, language
+        self._permit("")
+        self.replicas = {}
+        for replica in [self.restart(name, OLD) for name in mesh.names]:
+            replica.ready()
+        self.client = Driver(mesh, language).start(OLD, peers="peers.json").ready()
+
+    def restart(self, name, service):
+        """Does not wait for the new process."""
+        if name in self.replicas:
+            self.replicas[name].proc.kill()
+        replica = self.replicas[name] = Driver(self._mesh, self._language)
+        replica.ask("gate", path="gate")
+        return replica.start(service, name=name, data_dir=name)
+
+    def log(self):
+        """The status of the leader's log."""
+
+        def of_leader():
+            views = (self._mesh.zmqnet("status", "--json", "-n", name) for name in self._running())
+            logs = ((view.json.get("name"), view.json.get("logs")) for view in views)
+            return next((log[0] for name, log in logs if log and log[0]["leader"] == name), None)
+
+        return wait_until(of_leader, 60, "a leader")
+
+    def _running(self):
+        return [name for name, replica in self.replicas.items() if replica.proc.code is None]
+
+    def schema(self):
+        def answer():
+            with contextlib.suppress(CallError):  # the plain client does not outlast every outage
+                return self.client.raw("read", {"schema": None})
+
+        return wait_until(answer, 60, "the schema")
+
+    def _permit(self, revision):
+        (self._mesh.dir / "gate.new").write_text(revision)
+        (self._mesh.dir / "gate.new").replace(self._mesh.dir / "gate")
+
+    def begin_batch(self):
+        """Permits exactly one batch. Returns the cursor before it."""
+        schema = wait_until(lambda: (s := self.schema())["indexes"] and s, 60, "the announcement")
+        self._permit(schema["revision"])
+        return schema["indexes"][0]["cursor"]
+
+    def end_batch(self, before):
+        """Returns the number of the row at which the next batch will start."""
+
+        def moved_cursor():
+            schema = self.schema()
+            if (cursor := schema["indexes"][0]["cursor"]) != before:
+                return cursor
+            return self._permit(schema["revision"])  # which each restart of a replica changes
+
+        key = bytes.fromhex(wait_until(moved_cursor, 60, "the batch"))
+        return int(re.search(rb"k(\d{6})", key)[1]) // 2 * 2
+
+    def run_batch(self):
+        return self.end_batch(self.begin_batch())
+
+    def open_gate(self):
+        self._permit("*")
+
+
+def test_an_index_is_built_in_batches_during_writes_and_a_rolling_deploy(mesh, language):
+    cluster, new = Cluster(mesh, language), with_index()
+    items = Items(cluster.client)
+    first, *others = sorted(mesh.names, key=cluster.log()["leader"].__eq__)
+
+    builder = cluster.restart(first, new)
+    for _ in range(2):
+        items.write_around(cursor := cluster.run_batch())
+    assert not builder.has_reply(), "a release is not ready until its index is complete"
+
+    # Now only releases that do not declare the index are running.
+    builder.proc.kill()
+    items.write_around(cursor)
+    builder = cluster.restart(first, new)
+    assert cluster.run_batch() >= cursor, "the build continues where it has stopped"
+
+    cluster.open_gate()
+    while not builder.has_reply():
+        items.write_around(cursor)
+    builder.ready()
+    for name in others:
+        items.write_around(cursor)
+        cluster.restart(name, new).ready()
+    items.check_index()
+    items.write_around(cursor)
+    items.check_index()
+
+
+def test_a_build_survives_the_death_of_its_leader(mesh, language):
+    cluster, new = Cluster(mesh, language), with_index()
+    items = Items(cluster.client)
+    for name in mesh.names:  # so all three ask for every batch
+        cluster.restart(name, new)
+    items.write_around(cluster.run_batch())
+    for _ in range(2):
+        leader, before = cluster.log()["leader"], cluster.begin_batch()
+        cluster.restart(leader, new)
+        items.write_around(cluster.end_batch(before))
+    cluster.open_gate()
+    for replica in cluster.replicas.values():
+        replica.ready()
+    items.check_index()
+
+
+def test_an_index_is_dropped_when_no_member_declares_it(mesh, language):
+    cluster = Cluster(mesh, language)
+    items = Items(cluster.client)
+    cluster.open_gate()
+    for name in mesh.names:
+        cluster.restart(name, with_index()).ready()
+    for name in mesh.names:
+        assert len(cluster.schema()["indexes"]) == 1
+        cluster.restart(name, OLD).ready()
+        items.write_around(ROWS_N)
+    assert cluster.schema()["indexes"] == []
+
+    wait_until(lambda: cluster.schema()["dropped"] == [], 60, "the entries are deleted")
+    rows_n = cluster.client.query(op.size("items"))
+    # The other two records are the schema and its revision.
+    wait_until(lambda: cluster.log()["records"] == rows_n + 2, 30, "only the rows remain")
+    for name in mesh.names:
+        cluster.restart(name, with_index()).ready()
+    items.check_index()
+
+
+@pytest.mark.quick
+def test_a_build_includes_every_row(driver):
+    items = Items(driver.sandbox(OLD))
+    driver.sandbox(with_index())
+    items.check_index()
+
+
+def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later(driver):
+    items = Items(driver.sandbox(OLD))
+    last = 2 * ROWS_N
+    items.write({0: -7, last: -7})  # in the first batch and in the last one
+    said = (
+        "the index by_n cannot be built: shop, n must be unique in items, but two rows have 'a', -7"
+    )
+    with pytest.raises(CallError, match=said):
+        driver.sandbox(with_index(unique=True))
+    items.write({1: -7})  # the failed index constrains nothing
+    items.write({1: -8, last: -9})
+    driver.sandbox(with_index(unique=True))
+    items.check_index()
+    with pytest.raises(CallError) as raised:
+        items.write({3: -9})
+    assert raised.value.code == 409
+
+
+def test_duplicates_that_are_written_during_a_unique_build_never_get_into_the_index(mesh, language):
+    cluster = Cluster(mesh, language)
+    items = Items(cluster.client)
+    builder = cluster.restart("alpha", with_index(unique=True))
+    cluster.run_batch()
+    with pytest.raises(CallError) as raised:  # row 0 has this value, and the index has that row
+        items.write({2 * ROWS_N: 0})
+    assert raised.value.code == 409
+    items.write({1: 7919 * (ROWS_N - 1) % ROWS_N})  # the index does not have the last row yet
+
+    cluster.open_gate()
+    with pytest.raises(CallError, match="the index by_n cannot be built: .* must be unique"):
+        builder.ready()
+    items.write({1: None})
+    for name in mesh.names:
+        cluster.restart(name, with_index(unique=True)).ready()
+    items.check_index()
