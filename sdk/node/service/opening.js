@@ -53,8 +53,8 @@ const hasOnlyOuterPeers = (directory) =>
     existsSync("peers.json") && !existsSync(join(directory, "peers.json"));
 
 function placeOf(options, directory) {
-    const name = options.name ?? variable("ZMQNET_NAME");
-    const named = options.peers ?? variable("ZMQNET_PEERS") ?? variable("PEERS_PATH");
+    const name = options.name || variable("ZMQNET_NAME");
+    const named = options.peers || variable("ZMQNET_PEERS") || variable("PEERS_PATH");
     // A client has no other service to mean.
     const isClientOfFile = options.replica === false && hasOnlyOuterPeers(directory);
     if (name === undefined && named === undefined && !isClientOfFile) {
@@ -62,7 +62,7 @@ function placeOf(options, directory) {
         return { isSolo: true, name: SOLO, peers: join(directory, "peers.json"), keyFile };
     }
     const peers = resolve(named ?? "peers.json");
-    let keyFile = absolute(options.keyFile ?? variable("ZMQNET_KEY"));
+    let keyFile = absolute(options.keyFile || variable("ZMQNET_KEY"));
     const beside = join(dirname(peers), "keys", `${name}.key`);
     if (name !== undefined && existsSync(beside)) keyFile ??= beside;
     return { isSolo: false, name, peers, keyFile };
@@ -80,7 +80,7 @@ export function hostedOf(definitions, given = {}) {
         const chosen = byName.map((option) => [option, own(given[option], definition.name)]);
         const merged = chosen.length > 0 ? { ...given, ...Object.fromEntries(chosen) } : given;
         const options = checkOptions(merged, OPTIONS, SERVICE_RULES);
-        const program = options.program ?? definition.name;
+        const program = options.program || definition.name;
         if (!/^[\w.-]{1,64}$/.test(program))
             throw new TypeError(
                 `the name of a service must be 1 to 64 of A-Za-z0-9._-, not "${program}"`,
@@ -94,7 +94,7 @@ export function hostedOf(definitions, given = {}) {
             definition,
             program,
             replace: options.replace ?? flag("ZMQNET_REPLACE"),
-            restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
+            restore: absolute(options.restore || variable("ZMQNET_RESTORE")),
             restoreAsCopy: options.restoreAsCopy ?? flag("ZMQNET_RESTORE_AS_COPY"),
             recordsBytesMax: options.recordsBytesMax,
             runTimeout: options.runTimeout ?? RUN_TIMEOUT_MS,
@@ -140,7 +140,7 @@ function defaultDirectory(hosted) {
 export function settingsOf(hosted, given) {
     const options = ownOptions(given);
     const directory = resolve(
-        options.dataDir ?? variable("ZMQNET_DATA") ?? defaultDirectory(hosted),
+        options.dataDir || variable("ZMQNET_DATA") || defaultDirectory(hosted),
     );
     const place = placeOf(options, directory);
     return {
@@ -149,9 +149,9 @@ export function settingsOf(hosted, given) {
         isCandidate: place.name !== undefined && options.replica !== false,
         readyTimeout: options.readyTimeout,
         ofReplica: {
-            listen: options.listen ?? variable("ZMQNET_LISTEN"),
-            http: options.http ?? variable("ZMQNET_HTTP"),
-            httpToken: absolute(options.httpToken ?? variable("ZMQNET_HTTP_TOKEN")),
+            listen: options.listen || variable("ZMQNET_LISTEN"),
+            http: options.http || variable("ZMQNET_HTTP"),
+            httpToken: absolute(options.httpToken || variable("ZMQNET_HTTP_TOKEN")),
             logLevel: options.logLevel,
             stopSnapshotTimeout: options.stopSnapshotTimeout,
         },

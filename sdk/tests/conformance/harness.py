@@ -123,9 +123,5 @@ class Driver:
         """As command(), but the variable "value" is a real argument, and the result a real result."""
         return self.ask("relay", program=op.do(*program), value=value, options=options)
 
-    def append(self, body):
-        """Sends a text or JSON as a client of the protocol does. Returns the text of the reply."""
-        return self.ask("append", body=body if isinstance(body, str) else json.dumps(body))
-
     def query(self, *program, **options):
         return self.ask("query", program=op.do(*program), options=options)

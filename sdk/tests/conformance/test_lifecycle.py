@@ -349,3 +349,10 @@ def test_calls_count_once_while_replicas_are_killed(mesh, start):
             assert replicas[name].ready().command(add("tea"), key="k") == 1
         assert [client.receive() for _ in expected[1:]] == list(expected[1:])
         calls_n = expected[-1]
+
+
+def test_an_empty_option_counts_as_not_given(mesh, driver):
+    """A configuration file often supplies an empty string for a setting that it lacks."""
+    empty = dict.fromkeys(["name", "peers", "data_dir", "key_file", "restore", "program"], "")
+    driver.start({"tables": {"rows": {"key": "int", "row": "int"}}}, **empty).ready()
+    assert driver.ask("is_replica") and (mesh.dir / "suite.data/log").is_dir()

@@ -106,11 +106,11 @@ def other(language):
 
 
 def load(driver, *lines, header=None):
-    while driver.append({"admin": "begin_import", "id": "i", "header": header}) != "true":
+    while not driver.raw("append", {"admin": "begin_import", "id": "i", "header": header}):
         pass
     text = "".join(json.dumps(line) + "\n" for line in lines)
-    driver.append({"admin": "import", "id": "i", "text": text})
-    driver.append({"admin": "finish_import", "id": "i"})
+    driver.raw("append", {"admin": "import", "id": "i", "text": text})
+    driver.raw("append", {"admin": "finish_import", "id": "i"})
 
 
 def header_of(site):
@@ -192,9 +192,9 @@ def test_a_replica_refuses_half_of_a_pair_from_any_client(site, language):
     driver = site.run(language, service())
     for body in call_of(None, "\ud83d"), call_of(None, {"\ud83d": 1}), call_of(None, key="\ud83d"):
         with fails(HALF, "Refused") as caught:
-            driver.append(body)
+            driver.raw("append", body)
         assert caught.value.code == 400
-    assert json.loads(driver.append(call_of(VALUE, "\U0001f600"))) == "\U0001f600"
+    assert driver.raw("append", call_of(VALUE, "\U0001f600")) == "\U0001f600"
     with fails(f"line 1.*{HALF}", "Refused"):
         load(driver, row_line("\ud83d"))
 
@@ -204,7 +204,7 @@ def test_the_optional_names_of_a_call_may_be_anything(site, language):
     names = [f"{n:x}" for n in range(50_000)]
     call = call_of(1, optional=[[], {}, None, *names])
     call["args"].update(dict.fromkeys(names, 0))
-    assert driver.append(json.dumps(call, separators=",:")) == "1"
+    assert driver.raw("append", json.dumps(call, separators=",:").encode()) == 1
 
 
 # ---- from Python to Node.js ----
@@ -288,7 +288,7 @@ def test_a_client_in_node_refuses_a_result_that_it_would_round(site):
 
     python.relay(None, op.json(str(ID)), key="k")
     node = site.run("node", service())
-    assert node.append(call_of(op.do(op.json(str(ID))), key="k")) == str(ID)
+    assert node.raw("append", call_of(op.do(op.json(str(ID))), key="k")) == ID
     with fails(f"its result has the integer {ID}", "ReplyLost"):
         node.relay(None, op.json(str(ID)), key="k")
 

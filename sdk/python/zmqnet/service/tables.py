@@ -8,7 +8,7 @@ import dataclasses
 import enum
 import typing
 
-from ..results import Refused
+from ..results import Refused, check_flags
 from . import layout
 from .declarations import FIELDS_ONLY, Column, IndexType, Part
 from .rows import Row, Rows
@@ -185,8 +185,7 @@ class Sorted(typing.Generic[K, V]):
             raise TypeError(
                 f"a bound in a search of {name} is None. To search without this bound, omit it"
             )
-        if type(reverse) is not bool:
-            raise TypeError(f"`reverse` must be True or False, but it is {show(reverse)}")
+        check_flags(reverse=reverse)
         if bounds:
             bounds.insert(0, (None, True, False))  # "greater than None" leaves out those rows
         if len(prefix) + bool(bounds) > len(parts):
@@ -366,6 +365,7 @@ def index(
             have None in one of the fields do not count.
 
     The class of the rows gets a __setattr__() that tells the index when a command changes a row."""
+    check_flags(unique=unique)
     declared: object = table
     if not isinstance(declared, dataclasses.Field):
         raise TypeError("an index needs a field of the same class, declared with zmqnet.table()")

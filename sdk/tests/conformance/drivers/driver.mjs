@@ -135,9 +135,6 @@ function interpreter(state, variables = new Map()) {
                 return { error: error.message };
             }
         },
-        refuse(code, text) {
-            throw new Refused(code, evaluate(text));
-        },
         crash(path) {
             if (!existsSync(path)) return;
             unlinkSync(path);
@@ -191,7 +188,6 @@ const requests = {
     },
     relay: ({ program, value, options }) =>
         handle.using(translate(options)).relay({ program: JSON.stringify(program), value }),
-    append: async ({ body }) => String((await handle.client.append(body)).reply),
     begin(members) {
         pending = call({ ...members, request: "command" });
         pending.catch(() => {});

@@ -231,9 +231,6 @@ class Interpreter:
         except Exception as error:
             return {"error": str(error)}
 
-    def _refuse(self, code, text):
-        raise zmqnet.Refused(code, self.evaluate(text))
-
     def _crash(self, path):
         if os.path.exists(path):
             os.unlink(path)
@@ -271,9 +268,6 @@ class Driver:
     def relay(self, program, value, options):
         handle = self.handle.using(**options) if options else self.handle
         return handle.call(self.service.relay, json.dumps(program, separators=",:"), value)
-
-    def append(self, body):
-        return self.handle.client.append(body).reply.decode()
 
     def begin(self, program, options):
         thread = concurrent.futures.ThreadPoolExecutor(1)
