@@ -85,8 +85,8 @@ function bound(span, value, isLower, isInclusive) {
     });
 }
 
-/* All numbers sort before all Dates, for example, which says nothing about their meaning. So a bound
- * cannot decide whether a row with a value of another kind is meant. */
+/* All numbers sort before all Dates, for example, which says nothing about their meaning. So a
+ * bound cannot decide whether a row with a value of another kind is meant. */
 function checkKind(span) {
     const { rows, index, start, kind } = span;
     const { store } = rows.call;
