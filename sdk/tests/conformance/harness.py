@@ -76,7 +76,8 @@ class Driver:
         wait_until(lambda: self.has_reply() or self.proc.code is not None, seconds, "a reply")
         if not self.has_reply():
             self.proc.wait()  # for the last lines
-        assert self.has_reply(), f"the driver has exited:\n{self.proc.err.text()}"
+        what = f"the driver has exited after {self._replies_n} replies"
+        assert self.has_reply(), f"{what}:\n{self.proc.err.text()}"
         reply = json.loads(self.proc.out.all()[self._replies_n])
         self._replies_n += 1
         if "error" in reply:

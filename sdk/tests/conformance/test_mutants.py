@@ -34,4 +34,4 @@ def test_a_scenario_catches_the_mutant(name):
     )
     assert re.search(r"(?m)^1 failed", result.out), result
     # A mutant that only breaks the import of its package proves nothing.
-    assert "the driver has exited" not in result.out, result
+    assert "exited after 0 replies" not in result.out, result
