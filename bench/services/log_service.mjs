@@ -53,7 +53,13 @@ class RawShop {
 }
 
 const openShop = (peers, dataDir, name) =>
-    open(Shop, { peers, name: name || undefined, dataDir, timeout: TIMEOUT_MS });
+    open(Shop, {
+        peers,
+        name: name || undefined,
+        dataDir,
+        timeout: TIMEOUT_MS,
+        runTimeout: TIMEOUT_MS,
+    });
 
 async function typed(peers, dataDir, name) {
     const shop = await openShop(peers, dataDir, name);

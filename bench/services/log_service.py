@@ -118,7 +118,8 @@ async def calls(kind, peers, directory, name, open_=None, seconds=None):
 
 
 def snapshot(peers, directory, name, records):
-    with zmqnet.open(Shop, peers, name, data_dir=directory, timeout=TIMEOUT_SECONDS) as shop:
+    limits = {"timeout": TIMEOUT_SECONDS, "run_timeout": TIMEOUT_SECONDS}  # for the full scans
+    with zmqnet.open(Shop, peers, name, data_dir=directory, **limits) as shop:
         for _ in range(int(records) // FILL_RECORDS):
             shop.call(Shop.fill, FILL_RECORDS)
         replica = shop._host.running.replica

@@ -219,7 +219,8 @@ export class Executor {
         store.fail();
         const why =
             ms < this.#runTimeout
-                ? `it was interrupted at its deadline, after ${(ms / 1000).toFixed(1)} s`
+                ? `it was interrupted at its deadline, after ${(ms / 1000).toFixed(1)} s. ` +
+                  "To give it longer, raise the `timeout` of the call"
                 : `it was interrupted after ${ms / 1000} s, the service's limit. ${REMEDY}`;
         return this.#failure(name, isCommand, new TimeoutError(why), why);
     }

@@ -228,7 +228,7 @@ class Sorted {
         if (this.#index?.declaration.unique && values.includes(null))
             throw new TypeError(
                 `null does not identify a row of the unique index ${this.#name}, because any ` +
-                    "number of rows may have it. To select those rows, use range()",
+                    "number of rows may have it. Check for null before the search",
             );
         return this.range(...values).first();
     }
@@ -246,8 +246,8 @@ class Sorted {
         const encode = (value, i) => {
             if (isPlainObject(value))
                 throw new Mismatch(
-                    "is an object. Bounds and the direction are methods of the range, as in " +
-                        "all().gte(5).reverse()",
+                    "is an object. If it comes from a caller, give the method a schema in `args`. " +
+                        "Bounds and the direction are methods, as in range(owner).gte(5).reverse()",
                 );
             return encodePart(value, index?.parts[i]?.descending);
         };

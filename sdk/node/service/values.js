@@ -107,8 +107,8 @@ function writeString(string, rules) {
 function writeNumber(number, rules) {
     if (Object.is(number, -0)) return "-0.0";
     const text = String(number);
-    const isLarge = Math.abs(number) > Number.MAX_SAFE_INTEGER;
-    return isLarge && !rules.hasTags && findInexactInteger(text) ? number.toExponential() : text;
+    const isLarge = Math.abs(number) > Number.MAX_SAFE_INTEGER && !text.includes("e");
+    return isLarge && !rules.hasTags ? String(BigInt(number)) : text;
 }
 
 function writeAt(key, value, rules, depth) {

@@ -645,6 +645,8 @@ class Other:
     def use(self) -> int:
         self.lines["1"] = Line("tea", 1)  # wrong
         self.by_item.first("tea").n  # wrong
+        self.by_item.count(ge="tea") + self.lines.count(gt=1, le=2.5)
+        self.lines.count(lt=self.lines.range().keys().first())  # wrong
         texts: list[str] = self.by_item.range().keys().page(5)[0]  # wrong
         return sum(key + line.n for key, line in self.lines.items()) + zmqnet.removed(self, "old", list[int])[0]
 

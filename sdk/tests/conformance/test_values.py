@@ -280,6 +280,7 @@ def test_a_leader_in_node_does_not_round_the_schema_of_a_new_release(mesh):
 
 def test_a_client_in_node_refuses_a_result_that_it_would_round(site):
     python, node = site.run("python", service()), site.client("node", service())
+    assert node.raw("append", call_of(op.json(str(2**60)))).bit_length() == 61  # an integer
     assert float(node.relay(None, op.json(str(2**60)))) == 2**60
     for number in ID, 1234567890123456800, -(10**30):
         with fails(f"its result has the integer {number}", "ReplyLost"):

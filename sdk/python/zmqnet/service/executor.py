@@ -50,6 +50,7 @@ RUN_SECONDS_MIN = 0.1  # a command that has waited for most of its timeout still
 ANSWER_SECONDS = 0.3  # at most this much of the timeout is reserved for reporting the interruption
 TEXT_CHARACTERS_MAX = 1000
 AT_DEADLINE = "it was interrupted at its deadline, after {:.1f} s"
+AT_CALLERS_DEADLINE = AT_DEADLINE + ". To give it longer, raise the `timeout` of the call"
 REMEDY = "Split the work into smaller calls, or raise `run_timeout` of open()"
 AT_LIMIT = "it was interrupted after {:g} s, the service's limit. " + REMEDY
 QUARANTINED = (
@@ -170,7 +171,7 @@ class Executor:
         except DeadlineExceeded as error:
             store.fail()
             error.__context__ = None  # which may be the exception that cannot be printed
-            why = AT_DEADLINE if seconds == caller_seconds else AT_LIMIT
+            why = AT_CALLERS_DEADLINE if seconds == caller_seconds else AT_LIMIT
             return self._failure(name, error, why.format(seconds), is_command), True
 
     def _attempt(

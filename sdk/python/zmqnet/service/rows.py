@@ -99,7 +99,7 @@ class Rows:
             try:
                 row.value = self.txn.decode(self.type.row, row.stored or b"")
             except Mismatch as mismatch:
-                raise mismatch.at(f"the stored {self._name_of(row)}")
+                raise mismatch.at(f"the stored {self.name_of(row)}")
             if self._dirty:
                 self._observe(row)
         return row.value
@@ -114,7 +114,7 @@ class Rows:
             try:
                 check_sizes(len(self.type.prefix) + len(row.key), 0)
             except Mismatch as mismatch:
-                raise mismatch.at(self._name_of(row))
+                raise mismatch.at(self.name_of(row))
         elif has_removed_fields(self.type.row):
             self.txn.inherit_extras(value, self.value_of(row))
         row.value, row.is_replaced = value, True
@@ -242,7 +242,7 @@ class Rows:
                 if row.value is not UNREAD:
                     self._write(row)
             except Mismatch as mismatch:
-                raise mismatch.at(self._name_of(row))
+                raise mismatch.at(self.name_of(row))
 
     def _write(self, row: Row) -> None:
         store, key, text = self.txn.store, self.type.prefix + row.key, None
@@ -278,7 +278,7 @@ class Rows:
         if entry and present != entry:
             self.txn.store.put(entry, row.key)
 
-    def _name_of(self, row: Row) -> str:
+    def name_of(self, row: Row) -> str:
         return f"{self.type.name}[{row.key_text[:100].decode(errors='ignore')}]"
 
 

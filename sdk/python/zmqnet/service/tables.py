@@ -82,11 +82,14 @@ class Span:
     def _prepare(self) -> None:
         self.rows.sync(self.index)
         for prefix in self.incomparable:
-            if self.rows.txn.store.count(*layout.range_of(prefix)):
-                raise TypeError(
-                    f"a bound in a search of {(self.index or self.rows.type).name} cannot be "
-                    "compared with the stored times, because only one side has a time zone"
-                )
+            if not self.rows.txn.store.count(*layout.range_of(prefix)):
+                continue
+            _, row = next(self.rows.scan(self.index, *layout.range_of(prefix), False))
+            raise TypeError(
+                f"a bound in a search of {(self.index or self.rows.type).name} cannot be compared "
+                f"with the stored times, such as that of {self.rows.name_of(row)}, because only "
+                "one side has a time zone. Give all times a zone, as context().time has"
+            )
 
 
 def other_kind_of_time(encoded: bytes, part: Part) -> bytes | None:
@@ -223,7 +226,7 @@ class Sorted(typing.Generic[K, V]):
         if index and index.declaration["unique"] and any(value is None for value in prefix):
             raise TypeError(
                 f"None does not identify a row of the unique index {index.name}, because any "
-                "number of rows may have it. To select those rows, use range()"
+                "number of rows may have it. Check for None before the search"
             )
         return self.range(*prefix, gt=gt, ge=ge, lt=lt, le=le, reverse=reverse).first()
 
