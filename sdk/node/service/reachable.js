@@ -32,29 +32,30 @@ function findCollector() {
 export const budgetBytes = (hasCollected) =>
     Math.max(BUDGET_BYTES_MIN, hasCollected ? getHeapStatistics().used_heap_size : 0);
 
-/* Makes each object in `value` keep `row` alive. Several rows may share an object. */
-function tie(value, row, owners) {
+/* Makes each object in `value` keep `row` alive. */
+function tie(value, row, ties) {
     if (typeof value !== "object" || value === null) return;
     // The command may have made another view of the same bytes.
     const object = Buffer.isBuffer(value) ? value.buffer : value;
-    if (owners.has(object)) owners.get(object).push(row);
-    else owners.set(object, [row]);
+    // An object that is in two places would be decoded as two objects.
+    if (ties.owners.has(object)) ties.sharing.push(row, ties.owners.get(object));
+    else ties.owners.set(object, row);
     if (object !== value) return;
     for (const item of types.isMap(value) ? value.values() : Object.values(value))
-        tie(item, row, owners);
+        tie(item, row, ties);
 }
 
 /* In a function of its own, so that no variable refers to the last row during the collection. */
 function tieAll(rows) {
-    const owners = new WeakMap();
-    for (const row of rows) tie(row.value, row, owners);
-    return owners;
+    const ties = { owners: new WeakMap(), sharing: [] };
+    for (const row of rows) tie(row.value, row, ties);
+    return ties;
 }
 
 /* Removes the rows from the array if nothing else refers to them or to any object in their `value`.
  * The values must not have cycles. */
 export function keepReachable(rows) {
     collectGarbage ??= findCollector();
-    // As an argument, the WeakMap stays alive during the collection.
+    // As an argument, the ties stay alive during the collection.
     addon.keepReachable(rows, collectGarbage, tieAll(rows));
 }

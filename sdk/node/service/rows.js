@@ -148,7 +148,15 @@ export class Rows {
     }
 
     valueOf(row) {
-        if (row.value !== UNREAD) return row.value;
+        if (row.value !== UNREAD) {
+            // The command may change the row in a way that a setter cannot notice.
+            for (const { dirty, polled } of this.#searched.values()) {
+                const values = polled.get(row.key);
+                if (polled.delete(row.key)) polled.set(row.key, values);
+                else dirty.add(row.key);
+            }
+            return row.value;
+        }
         row.value = at(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
         if (this.#isWritable) {
             if (typeof row.value === "object" && row.value !== null)

@@ -246,8 +246,8 @@ class Sorted {
         const encode = (value, i) => {
             if (isPlainObject(value))
                 throw new Mismatch(
-                    "is an object. If it comes from a caller, give the method a schema in `args`. " +
-                        "Bounds and the direction are methods, as in range(owner).gte(5).reverse()",
+                    "is an object. If it comes from a caller, give the method a schema in " +
+                        "`args`. Bounds and the direction are methods, as in range(owner).gte(5)",
                 );
             return encodePart(value, index?.parts[i]?.descending);
         };

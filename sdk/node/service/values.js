@@ -221,11 +221,18 @@ export function canonicalJson(json) {
 
 /* ---- reading ---- */
 
+/* Not from the pool of Buffer.from(), because a pool would tie the lifetimes of many rows. */
+function decodeBytes(text) {
+    const bytes = Buffer.alloc(Buffer.byteLength(text, "base64"));
+    const length = bytes.write(text, "base64");
+    return length < bytes.length ? bytes.subarray(0, length) : bytes;
+}
+
 const DECODERS = new Map([
     ["$map", (entries) => new Map(revive(entries))],
     ["$set", (items) => new Set(revive(items))],
     ["$date", (text) => new Date(text)],
-    ["$bytes", (text) => Buffer.from(text, "base64")],
+    ["$bytes", decodeBytes],
     ["$number", Number],
     ["$bigint", BigInt],
     ["$undefined", () => undefined],

@@ -183,6 +183,32 @@ test("a row without an indexed field is found when it gets the field", () => {
     assert.equal(look(box, count), 100);
 });
 
+test("an index finds a change that no setter notices", () => {
+    const box = sandbox(withTable({}, (t) => ({ i: index(t, ["until"]) })));
+    command(box, (s) => {
+        for (let i = 0; i < 100; i++) s.t.set(i, { until: new Date(5) }) && s.i.count(null);
+        delete s.t.get(0).until;
+        s.t.get(1).until.setTime(6);
+        assert.deepEqual([s.i.count(null), s.i.count(new Date(6))], [1, 1]);
+    });
+});
+
+test("rows that share an object still do so after a long scan", () => {
+    const box = sandbox(withTable());
+    command(box, (s) => {
+        for (let i = 0; i < 2000; i++)
+            s.t.set(i, { tags: [], text: "x".repeat(10000), bytes: Buffer.from("abcd") });
+    });
+    const share = (s) => void (s.t.get(0).tags = s.t.get(1).tags);
+    command(box, (s) => {
+        share(s);
+        // A shared pool of bytes would keep the rows too.
+        for (const { bytes } of s.t.values()) assert.equal(bytes.buffer.byteLength, 4);
+        s.t.get(0).tags.push(1);
+    });
+    look(box, (s) => assert.deepEqual(s.t.get(1).tags, [1]));
+});
+
 test("a search needs a value, and a bound must have the type of every row", () => {
     const box = sandbox(withTable({}, (t) => ({ i: index(t, ["-until"]) })));
     command(box, (s) => s.t.set(1, { until: 5 }).set(2, { until: 6n }).set(3, {}));

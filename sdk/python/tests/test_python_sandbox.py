@@ -8,11 +8,13 @@ import datetime
 import decimal
 import enum
 import functools
+import ipaddress
 import json
 import logging
 import math
 import pathlib
 import random
+import re
 import sys
 import types
 import typing
@@ -1025,6 +1027,55 @@ def test_a_row_whose_object_is_missing_is_indexed_under_none():
         return s.by_owner.count(None), s.by_owner.count(le="~")
 
     assert do(filled(3), use) == (3, 0)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda job: vars(job).update(state="done"),
+        lambda job: object.__setattr__(job, "state", "done"),
+        lambda job: contextvars.Context().run(setattr, job, "state", "done"),  # as in a thread
+    ],
+)
+def test_an_index_finds_a_change_that_the_row_does_not_report(change):
+    def use(s):
+        recent = [job for job in s.jobs.values() if s.by_urgency.count("ready")][-1]
+        change(recent)
+        assert s.by_urgency.count("done") == 1
+        change(s.jobs[0])
+        assert s.by_urgency.count("done") == 2
+
+    do(filled(100), use)
+
+
+def test_an_index_finds_the_changes_to_rows_that_a_command_has_kept_for_long():
+    def use(s):
+        jobs = [job for job in s.jobs.values() if s.by_owner.count(None)]
+        for n, job in enumerate(jobs):
+            job.owner = Owner(f"a{n}")
+            assert s.by_owner.count(lt="b") == n + 1
+        for n, job in enumerate(jobs):
+            job.owner.name = f"z{n}"
+            assert s.by_owner.count(gt="b") == n + 1
+
+    do(filled(100), use)
+
+
+@pytest.mark.parametrize(
+    "value", [pathlib.Path("a/b"), ipaddress.ip_network("10.0.0.0/8"), re.compile("a")]
+)
+def test_a_scan_forgets_the_rows_that_share_constants(value, monkeypatch):
+    monkeypatch.setattr("zmqnet.service.rows.BUDGET_BYTES_MIN", 20_000)
+    cls = pathlib.Path if isinstance(value, pathlib.Path) else type(value)
+    Constant = dataclasses.make_dataclass("Constant", [("value", cls)])
+    fields = [("t", Table[int, Constant], zmqnet.table())]
+    sandbox = Sandbox(dataclasses.make_dataclass("S", fields, bases=(Scripted,)))
+    do(sandbox, lambda s: s.t.update({i: Constant(value) for i in range(1000)}))
+
+    def scan(s):
+        return sum(ref() is not None for ref in [weakref.ref(row) for row in s.t.values()])
+
+    assert do(sandbox, scan) < 100
 
 
 @pytest.mark.parametrize("call", [do, look])

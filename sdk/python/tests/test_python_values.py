@@ -239,14 +239,25 @@ def test_a_fraction_of_a_microsecond_is_refused(annotation, text):
 
 # ---- decoding takes linear time ----
 
-COLLIDING = [n * MODULUS for n in range(101)]
+COLLIDING = [n * MODULUS for n in range(25_000)]  # inserting them all would take seconds
 
 
-@pytest.mark.quick
+def one_probe_sequence():
+    """Small integers that fill the slots which a set of CPython tries for 0, and then many zeros."""
+    items, slot, mask = {}, 0, 2**17 - 1
+    while len(items) < 75_000:
+        items.update(
+            dict.fromkeys(slot + i or mask + 1 for i in range(10 if slot + 9 <= mask else 1))
+        )
+        slot = (5 * slot + 1) & mask
+    return [*items] + [0] * 150_000
+
+
 @pytest.mark.parametrize(
     "annotation, value",
     [
         (set[int], COLLIDING),
+        (set[int], one_probe_sequence()),
         (dict[int, int], dict.fromkeys(COLLIDING, 0)),
         (frozenset[tuple[int, str]], [(n, "") for n in COLLIDING]),
         (set[decimal.Decimal], list(map(str, COLLIDING))),
@@ -254,13 +265,13 @@ COLLIDING = [n * MODULUS for n in range(101)]
     ],
     ids=lambda _: "",
 )
-def test_items_with_the_same_hash_are_refused(annotation, value):
+def test_items_whose_hashes_collide_are_refused(annotation, value):
     code, text = send(annotation, value)
-    assert code == 400 and "more than 100 items with the same hash" in text
+    assert code == 400 and "whose hashes collide" in text
 
 
 def test_other_sets_and_flags():
-    assert send(set[int], COLLIDING[1:] * 5)[0] == 0
+    assert send(set[int], COLLIDING[:100] * 5)[0] == send(set[int], list(range(100_000)))[0] == 0
     assert send(set[decimal.Decimal], ["sNaN"])[0] == 400
     assert send(Bits, 100 * MODULUS)[0] == 400
 

@@ -89,6 +89,7 @@ class TableType:
         self.has_tuple_key = isinstance(key, Tuple)
         codecs = key.items if isinstance(key, Tuple) else [key]
         self.parts = [Part(codec, f"the key of {name}") for codec in codecs]
+        self.indexed_paths: set[tuple[str, ...]] = set()  # from the row to each indexed field
         # How to notice that a command has changed an indexed field of a row: see notice_changes().
         # These are the paths from the row to each object that has such a field.
         self.watched_paths: set[tuple[str, ...]] = set()
@@ -139,6 +140,7 @@ class IndexType:
         part = Part(codec, f"{self.name}, {'.'.join(column._path_)}", column._is_descending_)
         self.parts.append(part)
         self._paths.append(path)
+        self.table.indexed_paths.add(column._path_)
         stored_path = [field.key for field in path]
         return {"path": stored_path, "order": part.order, "descending": part.is_descending}
 
@@ -171,7 +173,7 @@ def notice_changes(cls: typing.Any) -> None:
     """Wraps __setattr__() of a class whose fields are indexed.
 
     A command must find its own changes through an index. Without this, each search would have to
-    encode all rows that the command has read so far, so a loop would take quadratic time. The
+    compare all rows that the command has read so far, so a loop would take quadratic time. The
     commit does not depend on it."""
     if "__zmqnet_observed__" in vars(cls):
         return

@@ -7,8 +7,12 @@ cannot explain only causes the row to be kept."""
 
 from __future__ import annotations
 
+import datetime
 import enum
 import gc
+import ipaddress
+import pathlib
+import re
 import sys
 import types
 import typing
@@ -16,13 +20,15 @@ import typing
 from .values import TEXT_KINDS
 
 IMMUTABLE = frozenset({type(None), bool, int, float, str, *(k.cls for k in TEXT_KINDS.values())})
+# These cannot change either, and they share objects with other rows.
+CONSTANT_BASES = (
+    *(type, types.FunctionType, enum.Enum, re.Pattern, datetime.tzinfo, pathlib.PurePath),
+    *(ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IPv4Network, ipaddress.IPv6Network),
+)
 
 
 def is_constant(item: object) -> bool:
-    """A class, a function, a member of an enum, or an empty tuple or frozenset."""
-    if isinstance(item, (type, types.FunctionType, enum.Enum)):
-        return True
-    return type(item) in (tuple, frozenset) and not item
+    return isinstance(item, CONSTANT_BASES) or (type(item) in (tuple, frozenset) and not item)
 
 
 def reference_counts(objects: list[object]) -> list[int]:

@@ -7,6 +7,7 @@ is about to read (see Rows.sync()). So a read cannot change what the command com
 from __future__ import annotations
 
 import functools
+import operator
 import typing
 
 from .. import _library as lib
@@ -17,6 +18,7 @@ from .journal import Journal
 from .transaction import Transaction, dump, has_removed_fields
 from .values import MISSING, Json, Mismatch, from_text
 
+POLLED_MAX = 32  # see Rows._poll()
 BUDGET_BYTES_MIN = 4 << 20  # of rows that a command reads before it forgets any
 ROW_OVERHEAD_BYTES = 600  # roughly the objects of a small row
 UNREAD: typing.Any = object()
@@ -61,6 +63,9 @@ class Rows:
         self._unlisted: set[bytes] = set()  # the rows that were set or deleted since sync()
         # For each index that the command has searched: the rows that may have moved since.
         self._dirty: dict[IndexType, set[bytes]] = {}
+        # After the first such search: the rows that _poll() compares, the last used at the end.
+        # Each has its indexed values, or None if they are unknown.
+        self._polled: dict[bytes, list[object] | None] = {}
         self._bytes_until_release = BUDGET_BYTES_MIN
         # Counts the calls of sync() that have not returned. One of them can end in a
         # RecursionError, which the command may catch.
@@ -101,7 +106,9 @@ class Rows:
             except Mismatch as mismatch:
                 raise mismatch.at(f"the stored {self.name_of(row)}")
             if self._dirty:
-                self._observe(row)
+                self._polled[row.key] = self._indexed_values(row)
+        elif self._dirty:
+            self._polled[row.key] = self._polled.pop(row.key, None)
         return row.value
 
     def assign(self, row: Row, value: object) -> None:
@@ -119,7 +126,9 @@ class Rows:
             self.txn.inherit_extras(value, self.value_of(row))
         row.value, row.is_replaced = value, True
         self._unlisted.add(row.key)
-        mark_dirty(self._dirty, row.key)
+        if self._dirty:
+            self._polled.pop(row.key, None)
+            self._polled[row.key] = None
 
     # ---- searching ----
 
@@ -162,12 +171,17 @@ class Rows:
 
     def _sync_index(self, index: IndexType) -> None:
         stored = self.txn.catalog.indexes[index.identity]
-        knows_changes = index in self._dirty and not self.type.has_unwatchable_rows
-        for key in sorted(self._dirty[index]) if knows_changes else self._rows:
+        if not self._dirty:
+            self._polled = dict.fromkeys(self._rows)
+        if index not in self._dirty:
+            self._dirty[index] = set(self._rows)
+        self._poll()
+        for key in sorted(self._dirty[index]):
             row = self._rows.get(key)
             if not row or row.value is UNREAD:
                 continue
-            self._observe(row)
+            if key not in self._polled:  # because it may contain new objects
+                self._observe(row)
             if row.moved and stored in row.moved:
                 before = row.moved[stored]
             else:
@@ -182,11 +196,28 @@ class Rows:
             row.moved = {**(row.moved or {}), stored: after}
         self._dirty[index] = set()
 
+    def _poll(self) -> None:
+        """A command must find its own changes through an index. So each search compares the indexed
+        fields of the rows that the command has used. To keep a loop from taking quadratic time, the
+        older rows report their changes instead, if they can. The commit depends on neither."""
+        excess = 0 if self.type.has_unwatchable_rows else len(self._polled) - POLLED_MAX
+        for number, (key, old) in enumerate(list(self._polled.items())):
+            row = self._rows[key]
+            new = self._polled[key] = self._indexed_values(row)
+            if old is None or not all(map(operator.is_, old, new)):
+                mark_dirty(self._dirty, key)
+            if number < excess:
+                del self._polled[key]
+                self._observe(row)
+
+    def _indexed_values(self, row: Row) -> list[object]:
+        return [functools.reduce(member_of, path, row.value) for path in self.type.indexed_paths]
+
     def _observe(self, row: Row) -> None:
         known = observers.get()
         assert known is not None
         notify = functools.partial(mark_dirty, self._dirty, row.key)
-        for path in self.type.watched_paths if row.value is not MISSING else ():
+        for path in self.type.watched_paths if row.value is not UNREAD else ():
             owner = functools.reduce(member_of, path, row.value)
             if owner is not None and owner is not MISSING:
                 known.setdefault(id(owner), {})[self.type, row.key] = notify
@@ -210,6 +241,7 @@ class Rows:
         for row in list(self._rows.values()):
             if not row.is_replaced and not row.moved and self._let_go_of(row):
                 del self._rows[row.key]
+                self._polled.pop(row.key, None)
                 for keys in self._dirty.values():
                     keys.discard(row.key)
         self.txn.release_extras()

@@ -19,6 +19,7 @@ import re
 import reprlib
 import typing
 import uuid
+from time import thread_time
 
 import pydantic
 from pydantic_core import from_json, to_json
@@ -31,7 +32,10 @@ MISSING: typing.Any = object()
 NoneType = type(None)
 NON_FINITE = ("Infinity", "-Infinity", "NaN")
 HALF_PAIR = "has half of a surrogate pair, which is not valid Unicode"
-SAME_HASH_MAX = 100  # different items of one set or dict in an argument
+COLLISION_SECONDS_MAX = 0.25  # of CPU time, for all sets and dicts in the arguments of a call
+INSERTION_COST_IN_HASHES = 10  # generously, so that a slow machine or a slow __eq__() is no attack
+HASH_CHUNK_ITEMS = 256
+UNMEASURED_ITEMS_MAX = 16
 BELOW_A_MICROSECOND = re.compile(r"[.,]\d{6}0*[1-9]")
 NAME_OF_AN_OFFSET = re.compile(r"(UTC|GMT|Z)?[-+:.\d]*")
 
@@ -81,6 +85,7 @@ class Scope:
     checks_constraints = True
     # Decoding arguments: the sender may have chosen values that are slow to decode.
     is_untrusted = False
+    collision_seconds = 0.0  # see check_hashes()
     # Decoding arguments: the unknown fields that may be ignored.
     ignorable: frozenset[str] = frozenset()
     # Encoding arguments: if this is not None, fields that have their defaults are left out. It then
@@ -449,20 +454,27 @@ def convert_items(
     return converted
 
 
-def check_hashes(items: list[typing.Any]) -> None:
-    """Python does not randomise the hashes of numbers. So a caller can send many that have the same
-    hash, and a set or a dict of those takes quadratic time to build."""
+def check_hashes(items: list[typing.Any], scope: Scope, is_dict: bool) -> None:
+    """Python does not randomise the hashes of numbers. So a caller can choose items that collide,
+    and a set or a dict of those takes quadratic time to build. Different hashes collide too, in a
+    way that depends on the interpreter. So this builds a trial set or dict, and measures it."""
+    is_small = len(items) <= UNMEASURED_ITEMS_MAX
+    began = 0 if is_small else thread_time()
     try:
-        hashes = list(map(hash, items))
+        hash(tuple(items))
     except TypeError as error:  # as for Decimal("sNaN")
         raise Mismatch(f"has an item without a hash: {error}") from None
-    if len(hashes) - len(set(hashes)) < SAME_HASH_MAX:
+    if is_small:
         return
-    groups = collections.defaultdict(set)
-    for item_hash, item in zip(hashes, items):
-        groups[item_hash].add(item)
-        if len(groups[item_hash]) > SAME_HASH_MAX:
-            raise Mismatch(f"has more than {SAME_HASH_MAX} items with the same hash. Use a list")
+    hashed = thread_time()
+    expected_end = hashed + INSERTION_COST_IN_HASHES * (hashed - began)
+    trial: typing.Any = {} if is_dict else set()
+    for start in range(0, len(items), HASH_CHUNK_ITEMS):
+        chunk = items[start : start + HASH_CHUNK_ITEMS]
+        trial.update(zip(chunk, chunk) if is_dict else chunk)
+        if scope.collision_seconds + thread_time() - expected_end > COLLISION_SECONDS_MAX:
+            raise Mismatch("has too many items whose hashes collide. Use a list")
+    scope.collision_seconds += max(0, thread_time() - expected_end)
 
 
 class Collection(Codec):
@@ -494,7 +506,7 @@ class Collection(Codec):
         is_plain = self._item.plain.issuperset(map(type, json))
         items = json if is_plain else convert_items(self._item.decode, json, scope)
         if self._is_set and scope.is_untrusted:
-            check_hashes(items)
+            check_hashes(items, scope, is_dict=False)
         return items if self.classes[0] is list else self.classes[0](items)
 
 
@@ -561,7 +573,7 @@ class Mapping(Codec):
         if not self._is_plain(json):
             keys = convert_items(self._decode_key, json, scope, json)
             if scope.is_untrusted:
-                check_hashes(keys)
+                check_hashes(keys, scope, is_dict=True)
             items = dict(zip(keys, convert_items(self._item.decode, json.values(), scope, json)))
         if len(items) != len(json):
             raise Mismatch("has two keys that convert to the same key")
