@@ -53,6 +53,7 @@ class Row {
     value = MISSING;
     isReplaced = false; // the command has set or deleted the row
     wasDeleted = false; // at any time during the command
+    wasChanged = false; // #release() has seen a change, and need not look again
     extras; // the fields of the replaced row that this release does not know
     isListed = false; // the store has the key now
     moved; // for each StoredIndex in which sync() has moved the row: its entry now, if it has one
@@ -351,9 +352,10 @@ export class Rows {
     }
 
     #isUnchanged(row) {
-        if (row.isReplaced || row.moved) return false;
+        if (row.isReplaced || row.wasChanged || row.moved) return false;
         try {
-            return this.#textOf(row) === row.stored;
+            row.wasChanged = this.#textOf(row) !== row.stored;
+            return !row.wasChanged;
         } catch (error) {
             if (error instanceof Mismatch) return false; // the command may still correct the row
             throw error;

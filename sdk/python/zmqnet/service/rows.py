@@ -29,7 +29,7 @@ class Row:
 
     __slots__ = (
         *("key", "key_text", "stored", "value"),
-        *("is_replaced", "was_deleted", "is_listed", "moved"),
+        *("is_replaced", "was_deleted", "was_changed", "is_listed", "moved"),
     )
 
     def __init__(self, key: bytes, record: bytes | None) -> None:
@@ -39,6 +39,7 @@ class Row:
         self.value: typing.Any = MISSING  # MISSING: there is no such row. UNREAD: not decoded yet
         self.is_replaced = False  # the command has set or deleted the row
         self.was_deleted = False  # at any time during the command
+        self.was_changed = False  # _release() has seen a change, and need not look again
         self.is_listed = record is not None  # the store has the key now
         # For each index in which sync() has moved the row: its entry now, if it has one.
         self.moved: dict[StoredIndex, bytes | None] | None = None
@@ -239,7 +240,7 @@ class Rows:
         otherwise keep the whole table in memory. Such a row is decoded again if it is used again.
         """
         for row in list(self._rows.values()):
-            if not row.is_replaced and not row.moved and self._let_go_of(row):
+            if not (row.is_replaced or row.was_changed or row.moved) and self._let_go_of(row):
                 del self._rows[row.key]
                 self._polled.pop(row.key, None)
                 for keys in self._dirty.values():
@@ -256,6 +257,7 @@ class Rows:
             return True
         try:
             if self.txn.changed_text(self.type.row, row.value, row.stored, False) is not None:
+                row.was_changed = True
                 return False
         except (Mismatch, RecursionError):  # the command may still correct the row
             return False
