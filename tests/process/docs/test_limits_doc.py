@@ -265,6 +265,12 @@ def test_the_limits_of_services_are_those_of_both_packages():
         }  # noqa: S307
         return value
 
+    def seconds(module, name):
+        value = constant(module, f"{name}_SECONDS", ["python"])
+        assert constant(module, f"{name}_MS", ["node"]) == 1000 * value
+        return value
+
+    run_seconds = seconds("opening", "RUN_TIMEOUT")
     (timer_seconds,) = {
         constant("executor", "TIMER_SECONDS", ["python"]),
         constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000,
@@ -282,7 +288,11 @@ def test_the_limits_of_services_are_those_of_both_packages():
         as_documented("ZMQNET_RECORD_VALUE_MAX B"),
         f"about {as_documented('ZMQNET_RECORD_KEY_MAX B')}",
         f"about {constant('values', 'DEPTH_MAX', ['node'])}",
-        f"{constant('executor', 'QUERY_SECONDS', ['python']):g} s",
+        f"`run_timeout`: {run_seconds:g} s by default, at most "
+        f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s. A command also has its caller's timeout",
+        f"`run_timeout` and another {seconds('deadline', 'GRACE'):g} s",
+        f"{constant('deadline', 'QUARANTINE_QUERIES_MAX'):,}",
+        f"{constant('values', 'COLLISION_SECONDS_MAX', ['python']):g} s",
         f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s",
         f"{timer_seconds:g} s",
         f"{constant('work', 'CALL_BYTES_MAX') >> 10} KiB",
@@ -293,6 +303,7 @@ def test_the_limits_of_services_are_those_of_both_packages():
         f"{constant('work', 'LOSSES_MAX')}",
         f"its `concurrency`, at most {concurrency:,}",
         f"{constant('tasks', 'ABANDONED_MAX', ['python'])}",
+        f"{constant('catalog', 'BATCH_RECORDS_MAX'):,}, or {1000 * seconds('catalog', 'BATCH'):g} ms of work",
         f"{constant('idempotency', 'KEYS_MAX'):,}, or {constant('idempotency', 'BYTES_MAX') >> 20} MiB of records",
         f"{constant('definition', 'SCHEMA_BYTES_MAX') >> 10} KiB",
     ]
