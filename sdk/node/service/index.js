@@ -29,6 +29,7 @@
  *
  *     work          the stored timers and tasks
  *     catalog       the stored schema, and the entries of stored indexes
+ *     foreign       the fields that Python has created, and what Node.js would misread in them
  *     layout        the keys of the records
  *     values        values to JSON and back
  *     store         the record store, in a log or in memory

@@ -6,7 +6,9 @@ import re
 
 import pytest
 
-from .harness import CallError, op
+from support.wait import wait_until
+
+from .harness import CallError, Driver, op
 
 ROW = {"n": "natural", "note": "str", "tags": "list", "box": {"n": "int"}}
 SERVICE = {
@@ -75,6 +77,45 @@ def test_a_change_that_is_taken_back_leaves_no_trace_of_a_read(driver):
         driver.command(op.delete("rows", 1), read, put(1, 1))
         driver.command(put(5, 5), read, op.delete("rows", 5))
         assert driver.query(everything) == before
+
+
+def test_a_stored_refusal_leaves_no_trace_of_a_read(driver):
+    """The refusal commits, because it is stored under its idempotency key."""
+    driver.open(SERVICE, timeout=120)
+    fill(driver, 2)
+    everything = op.list(op.rows(op.search("rows")), op.keys(op.search("by_n")))
+    before = driver.query(everything)
+    changes = put(5, 5), op.delete("rows", 1), op.assign(op.get("rows", 0), "n", 7)
+    with pytest.raises(CallError, match="Refused"):
+        driver.command(*changes, *READS, op.refuse(7, "no"), key="k")
+    assert driver.query(everything) == before
+
+
+def test_a_purge_that_reads_works_in_a_full_store(driver):
+    driver.open(SERVICE, timeout=120, records_bytes_max=100_000)
+    with pytest.raises(CallError, match="Failed"):
+        for rows_n in range(1000):
+            driver.command(put(rows_n, rows_n, "x" * 2000), *READS)
+    assert 10 < rows_n == driver.query(op.size("rows"))
+
+    purge = loop("by_n", op.delete("rows", KEY), put(-1, 0), *READS, op.delete("rows", -1), ge=1)
+    assert driver.command(purge) == rows_n - 1
+    assert driver.query(op.list(op.keys(op.search("rows")), op.keys(op.search("by_n")))) == [
+        [0],
+        [0],
+    ]
+
+
+def test_a_watch_notices_a_row_that_enters_its_bounds(mesh, language):
+    replica = Driver(mesh, language).open(SERVICE, timeout=120)
+    watcher = Driver(mesh, language).open(SERVICE, timeout=120, replica=False)
+    due_n = op.count(op.search("by_n", le=5))
+    watcher.send("watch", program=op.when(due_n, 1, op.refuse(7, "one row is due")))
+    wait_until(lambda: watcher.proc.err.matching("^answered$"), 60, "the first answer")
+    replica.command(put(1, 9))
+    replica.command(op.assign(op.get("rows", 1), "n", 5))
+    with pytest.raises(CallError, match="one row is due"):
+        watcher.receive()
 
 
 LARGE_ROWS_N, LARGE_NOTE = 30_000, "x" * 8000  # 230 MiB

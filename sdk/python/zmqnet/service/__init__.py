@@ -32,6 +32,7 @@
     catalog       the stored schema, and the entries of stored indexes
     annotations   builds the codec for a type annotation
     schema        the rules by which a release may extend the stored types
+    foreign       the fields that Node.js has created, and what Python would misread in them
     layout        the keys of the records
     records       the codecs of classes with named fields
     values        the other codecs between Python's values and JSON

@@ -91,8 +91,9 @@ def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S,
     """Marks a method that changes the state. Its parameters and its result need types.
 
     The leader runs the commands one at a time, each as a transaction. If a command raises an
-    exception, runs past its caller's timeout, or stores a value that does not fit its type, nothing
-    changes, and the caller gets Failed. `raise Refused(code, text)` also changes nothing.
+    exception, runs past its caller's timeout or `run_timeout` of open(), or stores a value that
+    does not fit its type, nothing changes, and the caller gets Failed. `raise Refused(code, text)`
+    also changes nothing.
 
     A command may use clocks and random numbers. It may run again after a failover, but it commits
     at most once. So it must not have other effects, such as sending an e-mail. Use a @task for

@@ -28,8 +28,15 @@ class Row:
     """A key of a table, during one call."""
 
     __slots__ = (
-        *("key", "key_text", "stored", "value"),
-        *("is_replaced", "was_deleted", "was_changed", "is_listed", "moved"),
+        "key",
+        "key_text",
+        "stored",
+        "value",
+        "is_replaced",
+        "was_deleted",
+        "was_changed",
+        "is_listed",
+        "moved",
     )
 
     def __init__(self, key: bytes, record: bytes | None) -> None:
