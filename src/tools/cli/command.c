@@ -35,7 +35,7 @@ void zn_command_exit(int code)
 {
     zn_command_close_client();
     if (received_signal != 0)
-        code = zn_command_signal_exit(received_signal);
+        code = zn_output_signal_exit(received_signal);
     exit(zn_output_end(code));
 }
 
@@ -43,7 +43,7 @@ int zn_command_report(const struct zn_options *o, struct zn_problem *problem)
 {
     struct zn_text object = {0};
     if (received_signal != 0)
-        problem->exit = zn_command_signal_exit(received_signal);
+        problem->exit = zn_output_signal_exit(received_signal);
     if (o->json)
         zn_problem_object(problem, &object);
     zn_output_text(&object);

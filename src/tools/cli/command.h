@@ -101,8 +101,6 @@ int zn_command_signal(unsigned timeout_ms);
 /* timeout(1) and service managers send SIGTERM to the process and then to its whole group: two
  * signals within this time count as one. */
 #define ZN_SAME_SIGNAL_US 100000ull
-/* Returns the exit code for a signal: 130 for SIGINT, and 143 for SIGTERM. */
-static inline int zn_command_signal_exit(int signal) { return 128 + signal; }
 
 /* Returns the length of the longest replica name, for aligning names in a column. */
 int zn_command_names_width(const zmqnet_peers *peers);

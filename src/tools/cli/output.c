@@ -4,11 +4,20 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/time.h>
 #include <unistd.h>
 
 #include "os/poller.h"
 
+/* After a stop signal, a write has this many ticks to finish. Ticks are counted instead of time, so
+ * that a pause of the whole machine uses up only one. */
+#define GRACE_TICKS 10
+#define TICK_US 100000
+
 static int output_error; /* an errno; 0: everything was written */
+/* The stop signal that has arrived during the present write, or 0. */
+static volatile sig_atomic_t deferred_signal;
+static volatile sig_atomic_t ticks_left;
 
 void zn_output_init(void)
 {
@@ -36,12 +45,8 @@ sigset_t zn_output_stop_signals(void)
     return set;
 }
 
-/* A full pipe may block, so SIGINT and SIGTERM are unblocked meanwhile. */
 static void write_all(const struct zn_text *t)
 {
-    sigset_t stop_signals = zn_output_stop_signals();
-    sigset_t before;
-    pthread_sigmask(SIG_UNBLOCK, &stop_signals, &before);
     for (size_t done = 0; done < t->n && !zn_output_gone();) {
         ssize_t n = write(STDOUT_FILENO, t->bytes + done, t->n - done);
         if (n >= 0)
@@ -51,14 +56,70 @@ static void write_all(const struct zn_text *t)
         else if (errno != EINTR)
             zn_output_failed(errno);
     }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+/* An interval of 0 stops the ticks. On Linux, setitimer() is a plain system call, so a signal
+ * handler may use it. */
+static void set_ticks(int interval_us)
+{
+    const struct timeval interval = {.tv_usec = interval_us};
+    setitimer(ITIMER_REAL, &(struct itimerval){interval, interval}, NULL);
+}
+
+static void on_tick(int number)
+{
+    (void)number;
+    if (--ticks_left == 0)
+        _exit(zn_output_signal_exit(deferred_signal));
+}
+
+static void defer_signal(int number)
+{
+    if (deferred_signal != 0)
+        return;
+    deferred_signal = number;
+    ticks_left = GRACE_TICKS;
+    signal(SIGALRM, on_tick);
+    set_ticks(TICK_US);
+}
+
+/* Writes for a command that blocks the stop signals in order to report what it knows before it
+ * exits. The signals cannot stay blocked during the write, because a reader that reads nothing would
+ * then keep the command alive. They must not kill the command either, because the report would be
+ * lost. So a signal starts a short grace period, and becomes pending again after the write. */
+static void write_deferring_signals(const struct zn_text *t)
+{
+    const sigset_t stop_signals = zn_output_stop_signals();
+    const struct sigaction defer = {.sa_handler = defer_signal, .sa_mask = stop_signals};
+    struct sigaction on_interrupt, on_terminate;
+    sigaction(SIGINT, &defer, &on_interrupt);
+    sigaction(SIGTERM, &defer, &on_terminate);
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, NULL);
+    write_all(t);
+    pthread_sigmask(SIG_BLOCK, &stop_signals, NULL);
+    sigaction(SIGINT, &on_interrupt, NULL);
+    sigaction(SIGTERM, &on_terminate, NULL);
+    if (deferred_signal != 0) {
+        set_ticks(0);
+        kill(getpid(), deferred_signal);
+        deferred_signal = 0;
+    }
+}
+
+static bool are_stop_signals_blocked(void)
+{
+    sigset_t mask;
+    pthread_sigmask(SIG_BLOCK, NULL, &mask);
+    return sigismember(&mask, SIGINT) == 1;
 }
 
 void zn_output_text(struct zn_text *t)
 {
     if (t->failed)
         zn_output_failed(ENOMEM);
-    if (!zn_output_gone())
+    if (are_stop_signals_blocked())
+        write_deferring_signals(t);
+    else
         write_all(t);
     zn_text_free(t);
 }

@@ -11,7 +11,9 @@
 /* Open descriptors 0, 1 and 2 if they are closed, so that no socket takes their numbers. Reading or
  * writing such a descriptor still fails with EBADF. Ignores SIGPIPE and SIGXFSZ. */
 void zn_output_init(void);
-/* Write the text to standard output and free the text. Writes nothing after a failure. */
+/* Write the text to standard output and free the text. Writes nothing after a failure. Only the
+ * main thread may call this. If the caller blocks SIGINT and SIGTERM, such a signal stays pending
+ * for the caller, unless the write takes more than another second. The process then exits. */
 void zn_output_text(struct zn_text *t);
 /* Like zn_output_text(). If `json` is set, writes the text as the member "text" of a JSON
  * object. */
@@ -32,6 +34,8 @@ void zn_output_stderr(struct zn_text *t);
 void zn_output_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns the set of SIGINT and SIGTERM, which end every command. */
 sigset_t zn_output_stop_signals(void);
+/* Returns the exit code for a signal: 130 for SIGINT, and 143 for SIGTERM. */
+static inline int zn_output_signal_exit(int signal) { return 128 + signal; }
 
 /* Writes a problem to stderr as a line of plain text. */
 void zn_output_problem(const struct zn_problem *p);

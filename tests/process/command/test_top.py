@@ -18,9 +18,8 @@ def samples(top):
 
 
 def end(top, number):
-    """During a write the signal itself ends the command. A shell shows the same exit code."""
     top.signal(number)
-    assert top.wait() in (128 + number, -number)
+    assert top.wait() == 128 + number
 
 
 @pytest.mark.quick

@@ -380,7 +380,7 @@ static int report(struct load *l)
         if (l->b.worst.exit > rc)
             rc = l->b.worst.exit;
     }
-    return l->b.signal != 0 ? zn_command_signal_exit(l->b.signal) : rc;
+    return l->b.signal != 0 ? zn_output_signal_exit(l->b.signal) : rc;
 }
 
 int zn_bench(const struct zn_options *o, const struct zn_bench_system *system)

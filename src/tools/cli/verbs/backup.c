@@ -317,7 +317,7 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
 static void exit_by_signal(int signal)
 {
     zn_destination_discard(&backup.to);
-    _exit(zn_command_signal_exit(signal));
+    _exit(zn_output_signal_exit(signal));
 }
 
 static void discard(void) { zn_destination_discard(&backup.to); }

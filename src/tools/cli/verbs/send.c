@@ -139,7 +139,7 @@ static const char *via_of(const struct sender *s)
 static void note_signal(struct zn_problem *problem)
 {
     if (problem->exit != 0 && zn_command_signal(0) != 0)
-        problem->exit = zn_command_signal_exit(zn_command_signal(0));
+        problem->exit = zn_output_signal_exit(zn_command_signal(0));
 }
 
 static int report(struct sender *s)

@@ -385,7 +385,7 @@ static uint64_t stop_us; /* when shutdown began */
 static void on_second_signal(int signal)
 {
     if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
-        _exit(zn_command_signal_exit(signal)); /* the user waits no longer */
+        _exit(zn_output_signal_exit(signal)); /* the user waits no longer */
 }
 
 static void stop(struct server *s)

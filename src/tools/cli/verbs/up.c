@@ -289,7 +289,7 @@ static void on_signal(struct up *u)
         } else if (u->stop_us == 0) {
             stop(u);
         } else if (zn_clock_us() - u->stop_us >= ZN_SAME_SIGNAL_US) {
-            u->code = zn_command_signal_exit((int)info.ssi_signo);
+            u->code = zn_output_signal_exit((int)info.ssi_signo);
             signal_children(u, SIGKILL);
         }
     }
