@@ -84,9 +84,9 @@ static void defer_signal(int number)
 }
 
 /* Writes for a command that blocks the stop signals in order to report what it knows before it
- * exits. The signals cannot stay blocked during the write, because a reader that reads nothing would
- * then keep the command alive. They must not kill the command either, because the report would be
- * lost. So a signal starts a short grace period, and becomes pending again after the write. */
+ * exits. The signals cannot stay blocked during the write, because a reader that reads nothing
+ * would then keep the command alive. They must not kill the command either, because the report
+ * would be lost. So a signal starts a grace period, and is pending again after the write. */
 static void write_deferring_signals(const struct zn_text *t)
 {
     const sigset_t stop_signals = zn_output_stop_signals();
