@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import shutil
 import subprocess
 
 
@@ -40,6 +41,15 @@ def full(disk):
     with open(disk / "filler", "wb", buffering=0) as filler, contextlib.suppress(OSError):
         while True:
             filler.write(bytes(1 << 16))
+    yield
+    (disk / "filler").unlink()
+
+
+@contextlib.contextmanager
+def nearly_full(disk):
+    """Leaves 1 MiB, which is less than a replica reserves, but enough for its small writes."""
+    with open(disk / "filler", "wb") as filler:
+        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (1 << 20))
     yield
     (disk / "filler").unlink()
 

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from support import env, python
-from support.disks import file_system, full
+from support.disks import file_system, full, nearly_full
 from support.mesh import Mesh
 from support.proc import zmqnet
 from support.wait import holds_for, wait_until
@@ -342,7 +342,16 @@ def test_a_command_has_the_decimal_context_and_cannot_keep_its_tables():
 
 
 @pytest.mark.needs("loop devices")
-def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
+@pytest.mark.parametrize(
+    "shortage, reason",
+    [
+        # A write fails, unless the replica measures the disk while the test is still filling it.
+        (full, "Free some disk space|nearly full.*Enlarge the disk"),
+        (nearly_full, "nearly full.*Enlarge the disk"),
+    ],
+    ids=["full", "nearly_full"],
+)
+def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again(shortage, reason):
     def add(key, timeout=120):
         return program(f"shop.using(key='{key}', timeout={timeout}).call(Shop.add, 'x' * 200_000)")
 
@@ -353,14 +362,14 @@ def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
         if add(key, timeout=2) == str(key):
             key += 1
             return False
-        return program.proc.err.matching("Free some disk space")
+        return program.proc.err.matching(reason)
 
     key = 2
     with Mesh(run=0) as mesh, file_system(mesh.dir) as disk:
         program = Program(mesh, V1, "data_dir='disk/shop'")
         assert add(1) == "1"
-        with full(disk):
-            wait_until(is_stuck, 30, "a command waits, and the replica says why")
+        with shortage(disk):
+            wait_until(is_stuck, 30, "a command is not committed, and the replica says why")
         assert add(key) == str(key) and add(key + 1) == str(key + 1)
 
         program.proc.kill()
