@@ -13,7 +13,7 @@
 void zn_output_init(void);
 /* Write the text to standard output and free the text. Writes nothing after a failure. Only the
  * main thread may call this. If the caller blocks SIGINT and SIGTERM, such a signal stays pending
- * for the caller, unless the write takes more than another second. The process then exits. */
+ * for the caller. If the write is still blocked a second after the signal, the process exits. */
 void zn_output_text(struct zn_text *t);
 /* Like zn_output_text(). If `json` is set, writes the text as the member "text" of a JSON
  * object. */

@@ -24,7 +24,7 @@ def unread_bytes(pipe):
 
 @pytest.fixture(name="blocked_send", params=["blocking", "non-blocking"])
 def _blocked_send(request):
-    """A `send` of two messages, and its output pipe, which only a part of the first receipt fits."""
+    """A `send` of two messages, and its output pipe. The first receipt is larger than the pipe."""
     readable, writable = os.pipe()
     capacity = fcntl.fcntl(writable, fcntl.F_SETPIPE_SZ, 4096)
     os.set_blocking(writable, request.param == "blocking")
