@@ -170,15 +170,22 @@ class Reader(contextlib.AbstractContextManager):
         code = int(said[1]) if (said := re.search(r"# exit code (\d+)", command)) else 0
         codes = KILLED if KILLS.fullmatch(command) else (code,)
 
+        real_code = output = None
+
         def passes():
+            nonlocal real_code, output
             real_code, output = self.run(command)
             return real_code in codes and _is_as_shown(JOB_NOTICES.sub("", output), shown)
 
         what = f"`{command}` exits with {code}, and prints\n{shown}"
-        if REPORTS.fullmatch(command):
-            wait_until(passes, 10, what)
-        else:
-            assert passes(), what
+        try:
+            if REPORTS.fullmatch(command):
+                wait_until(passes, 10, what)
+            else:
+                assert passes(), what
+        except AssertionError as error:  # the summary of a run shows only the message
+            last = f"The last command that ended exited with {real_code}, and printed\n{output}"
+            raise AssertionError(f"{error}\n{last}") from None
 
     def __exit__(self, kind, _value, _trace):
         self._shell.kill()
