@@ -225,7 +225,9 @@ asyncio.run(main())
 # ---- the start and the end of a process ----
 
 
-def test_the_exit_of_a_program_fails_no_task():
+@pytest.mark.parametrize("host", ["idle", "busy"])
+def test_the_exit_of_a_program_fails_no_task(host):
+    """The host's thread stops the replica. If that thread is busy, it learns of the exit late."""
     program = (
         WORKSHOP.replace("timeout=3,", "timeout=600,")
         + """
@@ -233,19 +235,31 @@ def closing():
     while not shop._host.is_closed:
         threading.Event().wait(0.01)
 
+def occupy(host):
+    is_busy = threading.Event()
+    def turn():
+        is_busy.set()
+        closing()
+        threading.Event().wait(1)
+    host._turn = turn
+    is_busy.wait()
+
 async def main():
     global shop
     shop = await zmqnet.open(Workshop, timeout=60)
     await shop.call(Workshop.add, [("hasty_async", "cancelled", ""), ("patient", "calls", "closing()"), ("patient", "fails", "closing(); 1 / 0")])
     while len(asyncio.all_tasks()) < 2 or not os.path.exists("attempts") or len(open("attempts").readlines()) < 2:
         await asyncio.sleep(0.01)
+    if os.environ["HOST"] == "busy":
+        occupy(shop._host)
 asyncio.run(main())
 """
     )
     with workshop() as mesh:
-        assert (
-            python.start(mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data").wait(60) == 0
+        exits = python.start(
+            mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data", HOST=host
         )
+        assert exits.wait(60) == 0
         mesh.serve("app:Workshop", "--paused")
         assert mesh.notes() == {"calls": 1} and {
             name: i["failures"] for name, i in mesh.items("pending").items()

@@ -148,6 +148,8 @@ class Host:
         if _threads.role() is _threads.CALLBACK:
             raise Error("a command or a query cannot close its own service", lib.EDEADLK)
         self.notice_fork()
+        for service in self.services:
+            service.is_closing = True
         self.is_closed = True
         self._closing.put(None)
         if self._thread:

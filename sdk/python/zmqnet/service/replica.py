@@ -77,6 +77,7 @@ class Hosted:
     records_bytes_max: int
     run_timeout: float
     is_paused: bool
+    is_closing: bool = False  # any thread may read it
     client: Client = dataclasses.field(init=False)
     caller: object = None  # the Service through which its tasks make calls
     # Of while_leading(). Each starts a job, and returns at once.
@@ -364,6 +365,9 @@ class RunningService:
 
     def is_leading(self) -> bool:
         return self.is_ready and self.leadership is not None
+
+    def is_closing(self) -> bool:
+        return self._hosted.is_closing
 
     def append_steps(self, steps: list[Json], seconds: float) -> list[Reply]:
         entries = [self._executor.entry_of(step) for step in steps]

@@ -45,6 +45,9 @@ class Steps(typing.Protocol):
     def is_leading(self) -> bool:
         """Whether the replica leads, and its release has taken effect."""
 
+    def is_closing(self) -> bool:
+        """Whether the program has begun to close the service, or to exit."""
+
     def append_steps(self, steps: list[Json], seconds: float) -> list[Reply]:
         """A step without an outcome has the negative status of its error as the code."""
 
@@ -114,7 +117,12 @@ class Scheduler:
 
     def _take(self, outcomes: list[Json]) -> None:
         """A failure during a stop does not count, because the program may already have closed what
-        the task needs. The last dispatch requeues such a task."""
+        the task needs. The last dispatch requeues such a task.
+
+        The stop begins with the program's close(). The host's thread may be busy at that moment,
+        and may call begin_stop() only seconds later."""
+        if self._stop_at is None and self._replica.is_closing():
+            self.begin_stop()
         self._outcomes += [o for o in outcomes if self._stop_at is None or o["result"] == work.DONE]
 
     def _turn(self) -> None:
