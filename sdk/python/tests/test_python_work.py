@@ -240,6 +240,7 @@ def occupy(host):
     def turn():
         is_busy.set()
         closing()
+        # The task fails meanwhile. If the task is slower than this, the test still passes.
         threading.Event().wait(1)
     host._turn = turn
     is_busy.wait()
