@@ -221,9 +221,18 @@ class Shops(Mesh):
         done = self.zmqnet("wait", "--log", "-t", "60s")
         assert done.code == 0, done
 
-    def leader(self):
+    def leader_and_term(self):
+        """Both come from one view, because a busy machine can cause an election at any time."""
         asked = next(name for name, server in self.servers.items() if server.is_up)
-        return wait_until(lambda: self.view(asked)["logs"][0]["leader"], 10, "a leader")
+
+        def known():
+            log = self.view(asked)["logs"][0]
+            return log["leader"] and (log["leader"], log["term"])
+
+        return wait_until(known, 10, "a leader")
+
+    def leader(self):
+        return self.leader_and_term()[0]
 
     def follower(self):
         leader = self.leader()
@@ -474,8 +483,7 @@ def kill_workers_and_servers(shops, load):
         shops.wait_healthy()
         assert shops.replica_worker(name) != killed
 
-    name = shops.leader()
-    token = shops.view(name)["logs"][0]["term"]
+    name, token = shops.leader_and_term()
     shops.servers[name].kill()
     load.goes_on()
     shops.serve(name)
