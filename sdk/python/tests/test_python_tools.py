@@ -235,19 +235,19 @@ def test_200_000_records_are_the_same_after_an_export_and_an_import():
 class Filled(Jobs):
     @zmqnet.command
     def fill(self) -> None:
-        for n in range(5000):
+        for n in range(1000):
             self.submit("mail", str(n), n % 7, webhook="http://localhost/")
-        for n in range(10):
+        for n in range(2):
             job = self.claim("mail")
             self.complete(job.id, job.token, "sent")
 """,
         )
         mesh.serve("jobs:Filled", "--paused")
-        for n in range(40):
+        for n in range(200):  # small commands, which a busy machine finishes within `run_timeout`
             mesh.append({"call": "fill", "key": str(n)}, "Filled")
         before, summary = (
             records(),
-            "rows: 200,000, fields: 1, timers and tasks: 800, idempotency keys: 40",
+            "rows: 200,000, fields: 1, timers and tasks: 800, idempotency keys: 200",
         )
         assert len(before) > 400_000 and summary in mesh.tool("export", "Filled", "first").err
         mesh.serve("jobs:Filled", "--paused", data="2")

@@ -204,9 +204,9 @@ def test_a_full_store_refuses_to_grow(start):
     def fill(low, high):
         shop.command(op.repeat(low, high, "i", op.set("many", op.var("i"), {"n": 1})))
 
-    failure = "Failed: .* has failed, and nothing was changed: .*limit"
+    failure = "Failed: .* has failed, and nothing was changed: .*limit.*records_bytes_max"
     with pytest.raises(CallError, match=failure) as raised:
-        fill(0, 100_000)
+        fill(0, 20_000)
     assert raised.value.status == "ENOSPACE"
     with pytest.raises(CallError, match=failure):  # now only the sum is too large
         for low in range(0, 100_000, 100):

@@ -131,7 +131,7 @@ def peak_mib(driver):
 
 @pytest.mark.limit(240)
 def test_a_command_that_only_scans_keeps_few_rows_in_memory(driver):
-    driver.open(SERVICE, timeout=120, run_timeout=120)
+    driver.open(SERVICE, timeout=120)
     fill(driver, LARGE_ROWS_N, LARGE_NOTE)
     by_key = op.repeat(0, LARGE_ROWS_N, "key", op.get("rows", KEY))
     for scan in loop("rows", None), loop("by_n", None), by_key:

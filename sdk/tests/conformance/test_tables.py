@@ -72,7 +72,7 @@ def start(driver, store, service):
     if store == "sandbox":
         driver.sandbox(service)
     else:
-        driver.open(service, timeout=120, run_timeout=120)
+        driver.open(service, timeout=120)
 
 
 def check_all(driver, model):
