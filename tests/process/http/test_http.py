@@ -227,11 +227,13 @@ def readiness_during_shutdown():
         for name in set(log.names) - {leader}:
             log.pause(name)  # nobody takes over
         log.procs[leader].signal(signal.SIGTERM)
+        heard = ""
         with contextlib.suppress(OSError, http.client.HTTPException):
             while (answer := web.get(leader, "/readyz")).code != 503:
                 pass
-            return answer.text
-    return ""
+            heard = answer.text
+        assert log.procs[leader].wait() == 0  # a second signal would end it with 143
+    return heard
 
 
 def test_not_ready_during_shutdown():
