@@ -1822,11 +1822,15 @@ LOG(an_entry_that_made_a_difference_is_remembered)
 {
     members[CHARLIE].is_faulty = true;
     start_all();
+    append(ALPHA, "one ");
+    /* A replica keeps the entry when it has found the difference itself. A healthy replica reports
+     * that only if there is no majority. */
+    stop(BRAVO);
     uint64_t index = append_fault(ALPHA);
-    await_difference(CHARLIE, index);
+    await_difference(ALPHA, index);
     append_empty(ENTRIES);
     const struct zn_log_request request = {.operation = ZN_LOG_ENTRY, .index = index};
-    const struct zn_log_response response = send_request(seats[ALPHA].node, BRAVO, &request);
+    const struct zn_log_response response = send_request(seats[CHARLIE].node, ALPHA, &request);
     assert_true(response.status == 0 && response.index == index && response.entry.has_result);
     assert_int_equal(response.entry.bytes, strlen(FAULT));
     assert_int_equal(response.reply_bytes, strlen(FAULT));
