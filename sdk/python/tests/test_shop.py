@@ -222,7 +222,7 @@ class Shops(Mesh):
         assert done.code == 0, done
 
     def leader_and_term(self):
-        """Both come from one view, because a busy machine can cause an election at any time."""
+        """Reads one status, because a busy machine can cause an election between two reads."""
         asked = next(name for name, server in self.servers.items() if server.is_up)
 
         def known():

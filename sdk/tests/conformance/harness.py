@@ -15,8 +15,8 @@ from . import mutant
 
 LANGUAGES = ("python", "node")
 HERE = pathlib.Path(__file__).parent
-# On a busy machine, a large command can exceed the default limit of a service.
-PATIENT = {"run_timeout": 120}
+# On a busy machine, a large command can exceed the default `run_timeout`.
+DEFAULT_OPTIONS = {"run_timeout": 120}
 
 
 class CallError(Exception):
@@ -97,12 +97,12 @@ class Driver:
 
     def open(self, service, **options):
         """The options have the names and units that they have in Python."""
-        self.ask("open", service=service, options={**PATIENT, **options})
+        self.ask("open", service=service, options={**DEFAULT_OPTIONS, **options})
         return self
 
     def start(self, service, **options):
         """Like open(), but does not wait. Calls get a timeout that suits a busy machine."""
-        self.send("open", service=service, options={**PATIENT, "timeout": 120, **options})
+        self.send("open", service=service, options={**DEFAULT_OPTIONS, "timeout": 120, **options})
         return self
 
     def ready(self):

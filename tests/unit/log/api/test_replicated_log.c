@@ -1823,8 +1823,9 @@ LOG(an_entry_that_made_a_difference_is_remembered)
     members[CHARLIE].is_faulty = true;
     start_all();
     append(ALPHA, "one ");
-    /* A replica keeps the entry when it has found the difference itself. A healthy replica reports
-     * that only if there is no majority. */
+    append(CHARLIE, "two "); /* charlie must have joined before bravo stops */
+    /* A replica keeps the entry once it has found the difference, so the test must wait for that.
+     * A healthy replica reports the difference only if no majority can decide who is right. */
     stop(BRAVO);
     uint64_t index = append_fault(ALPHA);
     await_difference(ALPHA, index);
