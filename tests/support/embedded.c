@@ -5,7 +5,7 @@
  * Options: save_begin, apply_in_loop, daemon (it forks between the opening and the start).
  * It starts the node with SIGUSR1 and SIGBUS blocked, and leaves SIGUSR2 to the library's threads.
  * Each callback prints its mask, and each change of a mask a line. For each byte of input, a child
- * prints what is wrong with it.
+ * prints what is wrong with it, such as the name of a file that it holds.
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -70,24 +70,45 @@ static bool maps_a_ring(void)
     return is_found;
 }
 
+/* What `fd` refers to, or NULL if it is closed. The next call overwrites the text. */
+static const char *target_of(int fd)
+{
+    static char target[256];
+    char path[32];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    memset(target, 0, sizeof target);
+    (void)!readlink(path, target, sizeof target - 1);
+    return fcntl(fd, F_GETFD) >= 0 ? target : NULL;
+}
+
 /* Before the start, only libmicrohttpd has one. It tells nobody the number. */
 static int find_eventfd(void)
 {
     for (int fd = 3; fd < FDS_END; fd++) {
-        char path[32], target[32] = "";
-        snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-        if (readlink(path, target, sizeof target - 1) > 0 && strstr(target, "[eventfd]"))
+        const char *target = target_of(fd);
+        if (target && strstr(target, "[eventfd]"))
             return fd;
     }
     return -1;
 }
 
+/* glibc's malloc() reads each of these files once, on whichever thread first needs the setting. A
+ * fork() at that moment copies the descriptor, in any program with threads. */
+static bool belongs_to_malloc(const char *target)
+{
+    return strcmp(target, "/sys/devices/system/cpu/online") == 0 ||
+           strcmp(target, "/proc/sys/vm/overcommit_memory") == 0;
+}
+
 static const char *check_child(FILE *snapshot)
 {
     close(microhttpd_fd);
-    for (int fd = 3; fd < FDS_END; fd++)
-        if (fcntl(fd, F_GETFD) >= 0)
-            return "holds a descriptor";
+    for (int fd = 3; fd < FDS_END; fd++) {
+        const char *target = target_of(fd);
+        if (target && !belongs_to_malloc(target))
+            return target;
+        close(fd);
+    }
     if (maps_a_ring())
         return "maps the ring";
 
