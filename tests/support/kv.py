@@ -80,6 +80,14 @@ class Client(contextlib.AbstractContextManager):
             return ""
         return self._proc.stdout.readline().rstrip("\n")
 
+    def ask_until_done(self, command):
+        """For a new log, whose first election may take longer than the timeout of the client. "not done" is certain,
+        so the command still runs at most once."""
+        deadline = time.monotonic() + START_SECONDS
+        while (answer := self.ask(command)) == "not done" and time.monotonic() < deadline:
+            pass
+        return answer
+
     def close(self):
         self._proc.kill()
         self._proc.communicate()
@@ -104,8 +112,8 @@ class Counter(threading.Thread):
 
     def run(self):
         with Client(self._mesh) as client:
-            if client.ask(f"put {self.name} 0") != "ok":
-                self.lost = f"{self.name} cannot write"
+            if (answer := client.ask_until_done(f"put {self.name} 0")) != "ok":
+                self.lost = f"{self.name} cannot write, and gets {answer!r}"
             while not self._stopped and not self.lost:
                 self._count(client)
 

@@ -86,7 +86,7 @@ def test_the_backup_of_the_last_replica_starts_a_new_mesh():
     with Mesh(run=0) as mesh, kv.Client(mesh) as client:
         copy = mesh.dir / "copy"
         kv.start(mesh, *mesh.names)
-        assert client.ask("put colour red") == "ok"
+        assert client.ask_until_done("put colour red") == "ok"
         assert "entry" in mesh.zmqnet("backup", copy).out
         saved = copy.read_bytes()
         assert client.ask("put colour green") == "ok"
@@ -170,7 +170,7 @@ def test_serve_refuses_the_state_of_another_program():
     with Mesh(1, run=0) as mesh:
         kv.start(mesh, "alpha")
         with kv.Client(mesh) as client:
-            assert client.ask("put colour red") == "ok"
+            assert client.ask_until_done("put colour red") == "ok"
             assert (
                 mesh.zmqnet("backup", mesh.dir / "copy").code == 0
             )  # the replica has taken a snapshot
