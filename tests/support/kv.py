@@ -81,8 +81,10 @@ class Client(contextlib.AbstractContextManager):
         return self._proc.stdout.readline().rstrip("\n")
 
     def ask_until_done(self, command):
-        """For a new log, whose first election may take longer than the timeout of the client. "not done" is certain,
-        so the command still runs at most once."""
+        """Repeats the command while the answer is "not done", for at most START_SECONDS.
+
+        The first election of a new log may take longer than the client's timeout. "not done" means
+        that the command has had no effect, so the command still runs at most once."""
         deadline = time.monotonic() + START_SECONDS
         while (answer := self.ask(command)) == "not done" and time.monotonic() < deadline:
             pass
