@@ -90,6 +90,10 @@ if get_option('node') or (get_option('tests') and get_option('b_sanitize') == 'n
   subdir('sdk/node')
 endif
 
+if get_option('python') or (get_option('tests') and not meson.is_subproject())
+  subdir('sdk/python')
+endif
+
 install_headers(public_headers)
 
 pkg.generate(zmqnet_so,

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Every declaration of a log's status agrees with src/mesh/wire/status_fields.h.
 
-scripts/check/tidy compares docs/reference/metrics.md with the same tables, and
-test_python_parity.py compares the ctypes structures with the header."""
+scripts/check/tidy compares docs/reference/metrics.md with the same tables."""
 
 import re
 import subprocess

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""Programs that use the package of sdk/python, with the libraries of this build."""
+"""Programs that use the package of sdk/python, with the extension module of this build."""
 
-import ctypes
 import importlib
 import re
 import sys
@@ -11,6 +10,7 @@ import pytest
 from support import env
 
 PACKAGE = env.ROOT / "sdk/python"
+EXTENSION = env.BUILD / "sdk/python/_native.abi3.so"  # `make` links it into the package
 ENVIRONMENT = {
     "PYTHONPATH": str(PACKAGE),
     "PYTHONUNBUFFERED": "1",
@@ -38,6 +38,5 @@ def import_package():
     """Into the process of the tests, for the parts that need no replica. Skips the module if that cannot be."""
     if env.sanitizers():
         pytest.skip(unsanitized.kwargs["reason"], allow_module_level=True)
-    ctypes.CDLL(env.BUILD / "src/libzmqnet.so.3")  # the package then finds it by its name
     sys.path.insert(0, str(PACKAGE))
     return importlib.import_module("zmqnet")

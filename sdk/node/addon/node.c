@@ -5,6 +5,7 @@
 
 #include "addon.h"
 #include "handle.h"
+#include "mesh/api/update.h"
 #include "structs.h"
 
 #define WARNINGS_MAX 64
@@ -141,14 +142,7 @@ static void on_peer_event(zmqnet_node *node, const struct zmqnet_event *change, 
 static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *arg)
 {
     const struct handle *handle = arg;
-    if (!handle->key_path)
-        return zmqnet_reload_file(node, force, diag, handle->peers_path);
-    zmqnet_peers *peers = NULL;
-    int rc = zmqnet_peers_load(handle->peers_path, &peers, diag, 1, NULL);
-    if (rc == 0)
-        rc = zmqnet_peers_update(node, peers, handle->key_path, force, diag);
-    zmqnet_peers_free(&peers);
-    return rc;
+    return zn_reload_files(node, force, diag, handle->peers_path, handle->key_path);
 }
 
 /* ---- a node ---- */

@@ -328,8 +328,8 @@ def test_a_timeout_includes_the_wait_for_its_turn(call):
 import types
 now, timeouts, answer = 0, [], concurrent.futures.Future()
 zmqnet._calls.OPEN_MAX, zmqnet._calls.time = 1, types.SimpleNamespace(monotonic=lambda: now)
-broadcast = zmqnet._library.quick.broadcast_async
-zmqnet._library.quick.broadcast_async = lambda *a: timeouts.append(a[3].timeout_ms) or broadcast(*a)
+broadcast = zmqnet._native.broadcast
+zmqnet._native.broadcast = lambda *a: timeouts.append(a[-2]) or broadcast(*a)
 zmqnet._calls.DEFAULT_SECONDS = 300
 async def main():
     global now

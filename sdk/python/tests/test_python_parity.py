@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 """The package for Python has a counterpart of all that the C headers declare, or a reason."""
 
-import json
+import ast
 import re
+import shutil
 import subprocess
 import sys
 
@@ -203,51 +204,44 @@ def test_every_member_of_a_result_has_a_field():
     assert missing(*paths) == []
 
 
-def test_every_event_reaches_the_program():
-    """Each goes through the callback that the library calls."""
-    states, kinds = public.vocabulary("STATES"), public.vocabulary("RAFT_EVENTS")
-    assert len(states) + len(kinds) == len(public.events())
-    said = run(
+def test_the_stub_declares_what_the_extension_has():
+    """Otherwise a type checker would accept calls that fail."""
+    stub = ast.parse((python.PACKAGE / "zmqnet/_native.pyi").read_text())
+    declared = set()
+    for node in stub.body:
+        if isinstance(node, ast.AnnAssign) and node.value is None:
+            declared.add(node.target.id)
+        elif isinstance(node, (ast.FunctionDef, ast.ClassDef)):
+            declared.add(node.name)
+        if isinstance(node, ast.ClassDef):
+            methods = (each.name for each in node.body if isinstance(each, ast.FunctionDef))
+            declared |= {f"{node.name}.{name}" for name in methods if name[0] != "_"}
+    found = run(
         """
-import ctypes, json, logging, sys, zmqnet, zmqnet._library as lib
-logging.disable()
-states, kinds = json.loads(sys.argv[1])
-log = zmqnet.Log(type("State", (), dict.fromkeys(["apply", "save", "load"], print))(), "unused")
-log._report = lambda event: print(event.kind)
-for number, _ in states.values():
-    print(zmqnet.replica.read_event(lib.Event(state=number)).state)
-for number, _ in kinds.values():
-    log._on_event(ctypes.pointer(lib.LogEvent(kind=number)), None)""",
-        json.dumps([states, kinds]),
+import zmqnet._native as native
+for name, value in vars(native).items():
+    if name[0] != "_":
+        print(name, *(f"{name}.{m}" for m in vars(value) if m[0] != "_") if type(value) is type else ())"""
     )
-    assert said.split() == [text for _, text in (*states.values(), *kinds.values())]
+    assert set(found.split()) == declared
 
 
-def test_structures_and_constants_are_those_of_the_headers(tmp_path):
-    lines = run(
-        """
-import ctypes, re, zmqnet._library as lib
-def equal(one, other):
-    print(f'_Static_assert({one} == {other}, "{one}");')
-for name, value in vars(lib).items():
-    if isinstance(value, type) and issubclass(value, ctypes.Structure) and value is not lib.Sized:
-        struct = "struct zmqnet" + re.sub("([A-Z])", r"_\\1", name.replace("Log", "Raft")).lower()
-        for field, _ in value._fields_:
-            equal(f"offsetof({struct}, {field.rstrip('_')})", getattr(value, field).offset)
-            equal(f"sizeof(({struct} *)0)->{field.rstrip('_')}", getattr(value, field).size)
-        equal(f"sizeof({struct})", ctypes.sizeof(value))
-    elif type(value) is int:
-        kind = "QUEUE_" * (name in ("MESSAGES", "RESULTS")) + "ITEM_" * (name in ("MESSAGE", "LOG_LINE", "RECEIPT", "RESULT"))
-        equal(f"ZMQNET_{kind}{name}", value)"""
-    )
-    assert lines.count("_Static_assert") > 400
-    source = tmp_path / "layout.c"
-    source.write_text("#include <zmqnet_raft.h>\n" + lines)
-    subprocess.run(["cc", "-fsyntax-only", f"-I{env.ROOT / 'include'}", source], check=True)
-    # A member in the padding at the end would change no size.
-    for struct, members in public.structs().items():
-        known = re.findall(rf"_Static_assert\(offsetof\(struct {struct}, (\w+)\)", lines)
-        assert known == members or struct == "zmqnet_callbacks", struct
+def test_the_extension_uses_only_the_stable_abi():
+    """One wheel serves every supported Python only if no private symbol slips in."""
+    symbols = subprocess.check_output(["nm", "-D", "--format=posix", python.EXTENSION], text=True)
+    rows = [line.split()[:2] for line in symbols.splitlines()]
+    assert [name for name, kind in rows if kind not in "Uwv"] == ["PyInit__native"]
+    # The stable ABI has these symbols, which its macros use.
+    assert {name for name, _ in rows if name.startswith("_Py")} <= {
+        *("_Py_Dealloc", "_Py_NoneStruct", "_Py_TrueStruct", "_Py_FalseStruct"),
+        *("_Py_BuildValue_SizeT", "_PyObject_CallFunction_SizeT", "_PyObject_CallMethod_SizeT"),
+        *("_PyArg_ParseTuple_SizeT", "_PyArg_ParseTupleAndKeywords_SizeT"),
+    }
+
+
+def test_the_package_does_not_use_ctypes():
+    sources = python.PACKAGE.glob("zmqnet/**/*.py")
+    assert [path.name for path in sources if "ctypes" in path.read_text()] == []
 
 
 def test_every_public_function_has_a_docstring():
@@ -264,19 +258,13 @@ for module in zmqnet, zmqnet.testing:
     )
 
 
-def test_the_loader_refuses_an_older_library(tmp_path):
-    version = re.search(
-        r'#define ZMQNET_VERSION "([\d.]+)', (env.ROOT / "include/zmqnet.h").read_text()
-    )[1]
-    subprocess.run(
-        ["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.3"],
-        check=True,
-        input=b'const char *zmqnet_version(void) { return "0.1.10"; }',
-    )
+def test_a_package_without_its_extension_names_the_remedy(tmp_path):
+    ignored = shutil.ignore_patterns("*.so")
+    shutil.copytree(python.PACKAGE / "zmqnet", tmp_path / "zmqnet", ignore=ignored)
     done = subprocess.run(
         [sys.executable, "-c", "import zmqnet"],
         capture_output=True,
         text=True,
-        env=env.clean(python.ENVIRONMENT | {"LD_LIBRARY_PATH": str(tmp_path)}),
+        env=env.clean({"PYTHONPATH": str(tmp_path)}),
     )
-    assert f"ImportError: libzmqnet is 0.1.10, but this package needs {version}" in done.stderr
+    assert re.search("ImportError: the compiled part .* with pip, or run `make`", done.stderr)

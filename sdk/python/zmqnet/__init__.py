@@ -16,10 +16,22 @@ To send messages without a replicated log, use Client and Replica.
     print(receipt.deliveries["alpha"].outcome)
 """
 
+import contextlib
 import importlib
 import typing
 
-from ._library import version as library_version
+# A process has one libcrypto.so.3. If ours were loaded first, and were older than that of the
+# interpreter, as it is in conda, `import ssl` would fail. A portable wheel has renamed its own.
+with contextlib.suppress(ImportError):
+    importlib.import_module("ssl")
+
+try:
+    from ._native import VERSION as library_version
+except ImportError as error:
+    raise ImportError(
+        f"the compiled part of zmqnet cannot be loaded ({error}). Install zmqnet with pip, or run "
+        "`make` if this is a checkout"
+    ) from None
 from ._inbox import Message
 from .log import Log
 from .node import Client, Node

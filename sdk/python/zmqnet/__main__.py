@@ -10,7 +10,7 @@ import sys
 import traceback
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from .results import Error
 from .tools import backlog, data, serve
 

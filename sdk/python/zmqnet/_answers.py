@@ -4,11 +4,10 @@
 from __future__ import annotations
 
 import concurrent.futures
-import ctypes
 import logging
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from ._explain import too_large
 from ._handle import Handle
 from ._threads import locked, pass_on_exit
@@ -18,14 +17,11 @@ logger = logging.getLogger("zmqnet")
 
 
 class Answer:
-    """The answer to one message or query. `function` is zmqnet_answer() with the node as `target`,
-    or zmqnet_raft_answer() with the log. `source` is for errors: "the handler"."""
+    """The answer to one message or query. `target` is the node for a message, and the log for a
+    query. `source` is for errors, as in "the handler"."""
 
-    def __init__(
-        self, handle: Handle, function: typing.Any, target: ctypes.c_void_p, token: int, source: str
-    ) -> None:
+    def __init__(self, handle: Handle, target: lib.Node | lib.Raft, token: int, source: str) -> None:
         self._handle = handle
-        self._function = function
         self._target = target
         self._token = token
         self._source = source
@@ -68,7 +64,7 @@ class Answer:
     def _send(self, code: int, reply: bytes) -> int:
         """After the end the sender has its outcome already, and the answer is dropped."""
         with locked():
-            if self._handle.why_closed or not self._target:  # a shard may have left
+            if self._handle.why_closed:
                 return 0
-            status: int = self._function(self._target, self._token, code, reply, len(reply))
+            status = self._target.answer(self._token, code, reply)
         return 0 if status == lib.ECLOSED else status

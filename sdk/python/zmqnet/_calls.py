@@ -20,7 +20,6 @@ import asyncio
 import collections
 import contextlib
 import contextvars
-import ctypes
 import enum
 import functools
 import itertools
@@ -29,7 +28,7 @@ import queue
 import time
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from . import _threads as threads
 from ._explain import Facts, explain
 from ._handle import Handle
@@ -40,17 +39,16 @@ from .results import (
     Receipt,
     Refused,
     ReplyLost,
-    cause_text,
+    Result,
     error_of_receipt,
     error_of_result,
     error_of_retry,
     failure,
-    read_delivery,
-    take_result,
 )
-from .status import take_status
+from .status import read_status
 
 if typing.TYPE_CHECKING:
+    from ._inbox import Inbox
     from .node import Node
 
 # Of a lane; below the send queue of a peer, the smallest limit of the library.
@@ -72,9 +70,7 @@ READ_EXPIRED = (
     "blocked method of the state"
 )
 
-ITEMS_MAX = 256
-ITEM = lib.layout_of(lib.Item)
-FOLLOWS = lib.Receipt.follows.offset
+NO_MEMORY = "this process ran out of memory for the result. The call may have taken effect"
 
 Loop = asyncio.AbstractEventLoop
 Outcome = tuple[typing.Any, typing.Optional[BaseException]]  # a result, or an exception
@@ -106,6 +102,17 @@ NOUNS = {
 }
 
 
+class CallOptions(typing.NamedTuple):
+    """The options of a message. The extension relies on the order of the fields."""
+
+    timeout_ms: int = 0
+    attempts: int = 0
+    quorum: int = 0
+    idempotent: bool = False
+    channel: int = 0
+    follow_up: bool = False
+
+
 class Call:
     """`start(timeout_ms, number)` hands it to the library, and returns the status. A `timeout_ms`
     counts from now; 0 is the library's default, which counts from the call's turn."""
@@ -120,7 +127,7 @@ class Call:
     may_restart = True  # after "full"
     is_given_up = False
     target: str | None = None  # the replica or the log, for error messages
-    options = lib.Call()  # of a message, for error messages
+    options = CallOptions()  # of a message, for error messages
 
     def __init__(
         self,
@@ -209,13 +216,10 @@ class Descriptor:
 class Calls:
     """`lock` guards all fields."""
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: Handle, inbox: Inbox | None = None) -> None:
         self._handle = handle
+        self._inbox = inbox  # of a replica; it gets the items that belong to no call
         self.reset()
-        # One native callback of each kind serves all calls.
-        self.got_status = lib.GOT_STATUS(self._got_status)
-        self.progress = lib.PROGRESS(self._progress)
-        self.reader = lib.READER(self._read)
 
     def reset(self) -> None:
         """Also for a child of fork(), which must not touch the calls and loops of its parent."""
@@ -247,7 +251,7 @@ class Calls:
                 call.progress(news)
         finally:  # also after Ctrl-C, or in a greenlet that is killed
             call.is_given_up = True
-            if threads.holds_lock():  # before Python 3.10, Ctrl-C can skip the end of a `with`
+            if threads.holds_lock():  # Ctrl-C can skip the end of a `with`
                 threads.lock.release()
             if call.kind == Kind.BLOCKING_QUERY:
                 self.cancel(call)
@@ -267,7 +271,7 @@ class Calls:
         """Makes the replica drop a blocking query for which nobody waits any more."""
         with locked():
             if self._open.get(call.number) is call and not self._handle.why_closed:
-                lib.quick.raft_cancel_query(self._handle.node, call.number)
+                lib.cancel_query(self._handle.node, call.number)
 
     def _receive(self, call: Call) -> typing.Any:
         while True:
@@ -429,8 +433,8 @@ class Calls:
         if self._driver or self._handle.is_threaded:
             self.start_collector()
         else:
-            fd = Descriptor(lib.quick.fd(self._handle.node))
-            loop.add_reader(fd, self._drive, loop, new_items())
+            fd = Descriptor(self._handle.node.fd())
+            loop.add_reader(fd, self._drive, loop)
             self._driver = (loop, fd, threads.get_ident())
         self._last_loop = loop
 
@@ -440,23 +444,59 @@ class Calls:
             self._driver = None
             schedule(loop, loop.remove_reader, fd)
 
-    def _drive(self, loop: Loop, items: ctypes.Array[ctypes.c_char]) -> None:
+    def _drive(self, loop: Loop) -> None:
         node = self._handle.node
         with locked():
-            if self._handle.why_closed or not self._driver or lib.quick.process(node) != 0:
+            if self._handle.why_closed or not self._driver or node.process() != 0:
                 return
-            n = ITEMS_MAX
-            while n == ITEMS_MAX:
-                n = lib.quick.take(node, lib.RESULTS, items, ITEMS_MAX, 0)
-                if n > 0:
-                    self._finish(decode(items, n), loop)
+            while items := node.take(lib.QUEUE_RESULTS, False):
+                self._finish(self._outcomes_of(items), loop)
 
     def _collect(self) -> None:
-        items = new_items()
-        while (n := lib.blocking.take(self._handle.node, lib.RESULTS, items, ITEMS_MAX, -1)) >= 0:
-            self._finish(decode(items, n))
+        while (items := self._handle.node.take(lib.QUEUE_RESULTS, True)) is not None:
+            self._finish(self._outcomes_of(items))
 
     # ---- results ----
+
+    def _outcomes_of(self, items: list[lib.Item]) -> list[tuple[int, Outcome]]:
+        """Passes on the items that do not end a call."""
+        outcomes: list[tuple[int, Outcome]] = []
+        for kind, status, number, value in items:
+            if kind in (lib.ITEM_MESSAGE, lib.ITEM_EVENT, lib.ITEM_DELIVERY):
+                with contextlib.suppress(MemoryError):
+                    self._pass_on(kind, number, value)
+                continue
+            try:
+                outcomes.append((number, self._outcome_of(kind, status, number, value)))
+            except MemoryError:
+                outcomes.append((number, (None, failure(lib.EUNKNOWN, NO_MEMORY))))
+        return outcomes
+
+    def _outcome_of(self, kind: int, status: int, number: int, value: typing.Any) -> Outcome:
+        if value is None:
+            raise MemoryError
+        if kind == lib.ITEM_RESULT:
+            result = Result(*value)
+            return result, error_of_result(result) if status or result.code else None
+        if kind == lib.ITEM_RECEIPT:
+            receipt = Receipt(value)
+            return receipt, error_of_receipt(receipt) if status else None
+        if kind == lib.ITEM_STATUS:
+            return read_status(value), None
+        call = self._open.get(number)
+        return None, call.explain(failure(status), value) if call else failure(status)
+
+    def _pass_on(self, kind: int, number: int, value: typing.Any) -> None:
+        if value is None:
+            raise MemoryError
+        if kind != lib.ITEM_DELIVERY:
+            assert self._inbox
+            self._inbox.receive(kind, number, value)
+        elif (call := self._open.get(number)) and call.progress:
+            if call.future:
+                schedule(call.future.get_loop(), call.progress, Delivery(**value))
+            else:
+                call.mailbox.put(Delivery(**value))
 
     def _finish(self, outcomes: list[tuple[int, Outcome]], here: Loop | None = None) -> None:
         finished: Finished = []
@@ -466,7 +506,7 @@ class Calls:
                 if not call or (isinstance(error, Error) and self._pause(call, error.status)):
                     continue
                 self._remove(call)
-                if error and outcome[0] and isinstance(error, Error):  # from decode()
+                if error and outcome[0] and isinstance(error, Error):  # from _outcome_of()
                     with contextlib.suppress(MemoryError):
                         call.explain(error)
                 finished.append((call, outcome))
@@ -489,25 +529,8 @@ class Calls:
                     finished.append((call, (None, call.failure(lib.ENEVERSENT, CLOSED))))
         deliver(finished, None)
 
-    def _got_status(self, _node: int, status: int, view: int, cause: int, number: int) -> None:
-        if status == 0:
-            self._finish([(number, (take_status(view), None))])
-            return
-        error = failure(status)
-        if call := self._open.get(number):
-            call.explain(error, cause_text(cause))
-        self._finish([(number, (None, error))])
-
-    def _progress(self, _node: int, _id: lib.Id, delivery: typing.Any, number: int) -> None:
-        call = self._open.get(number)
-        if not call or not call.progress:
-            return
-        if call.future:
-            schedule(call.future.get_loop(), call.progress, read_delivery(delivery.contents))
-        else:
-            call.mailbox.put(read_delivery(delivery.contents))
-
-    def _read(self, status: int, number: int) -> None:
+    def read(self, status: int, number: int) -> None:
+        """The callback of read_local(), in the thread of the log."""
         outcome: Outcome = (None, failure(status or lib.EUNKNOWN))
         if status == 0:
             outcome = self._handle.dispatcher.wrap(self._run_reader, lambda: outcome)(number)
@@ -530,33 +553,6 @@ def outcome_of(function: typing.Callable[[], object]) -> Outcome:
         return function(), None
     except BaseException as error:
         return None, error
-
-
-def new_items() -> ctypes.Array[ctypes.c_char]:
-    return ctypes.create_string_buffer(ITEMS_MAX * ITEM.size)
-
-
-def decode(items: ctypes.Array[ctypes.c_char], n: int) -> list[tuple[int, Outcome]]:
-    """Takes over the memory of the items. Leaves out a receipt that another one follows."""
-    outcomes: list[tuple[int, Outcome]] = []
-    for kind, status, number, data in ITEM.iter_unpack(memoryview(items)[: n * ITEM.size]):
-        try:
-            if not data:
-                raise MemoryError
-            if kind == lib.RESULT:
-                result = take_result(data)
-                outcomes.append((number, (result, error_of_result(result))))
-                continue
-            receipt = Receipt(data)
-            if not ctypes.c_bool.from_address(data + FOLLOWS).value:
-                outcomes.append((number, (receipt, error_of_receipt(receipt) if status else None)))
-        except MemoryError:
-            error = failure(
-                lib.EUNKNOWN,
-                "this process ran out of memory for the result. The call may have taken effect",
-            )
-            outcomes.append((number, (None, error)))
-    return outcomes
 
 
 def deliver(finished: Finished, here: Loop | None) -> None:

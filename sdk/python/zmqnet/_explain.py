@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from .results import Error, Receipt, cause_text
 
 SEE_STATUS = "To see the state of each replica, run `zmqnet status`"
@@ -155,7 +155,7 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
         ),
         lib.EUNCHANGED: f"the answer to the query did not change within {facts.seconds:g} s",
     }
-    generic = lib.text(lib.quick.error_text(error.status))
+    generic = lib.error_text(error.status)
     return texts.get(error.status, f"the {noun} failed: {generic}{detail}")
 
 

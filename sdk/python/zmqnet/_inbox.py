@@ -6,19 +6,18 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
-import ctypes
 import functools
 import inspect
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from ._answers import Answer, logger
 from ._calls import in_handler, schedule
 from ._handle import Handle
 from ._threads import Dispatcher, Mailbox, locked, pass_on_exit
-from .results import Body, failure, id_text
+from .results import Body, failure
+from .status import PeerEvent
 
-ITEMS_MAX = 16
 # As for the library's own queue of messages.
 BACKLOG_BYTES_MAX = 256 << 20
 BACKLOG_ITEM_BYTES = 1024
@@ -117,6 +116,8 @@ class Inbox:
         self._handle = handle
         self._handlers = handlers
         self._workers: list[Worker] = []
+        self._channels: dict[int, Worker] = {}
+        self.on_event: typing.Callable[[PeerEvent], None] = lambda event: None
         self._task_backlog = Backlog()
         self.tasks: set[asyncio.Task[None]] = set()  # the runs of async handlers
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -151,13 +152,10 @@ class Inbox:
         return offer
 
     def open_channels(self) -> None:
-        """Only channel 0 has a queue in the library. The others take the GIL in the node's loop."""
         for channel in self._handlers.keys() - {0}:
-            worker = Worker(f"channel {channel}", channel)
+            worker = self._channels[channel] = Worker(f"channel {channel}", channel)
             self._workers.append(worker)
-            callback = lib.HANDLER(functools.partial(self._on_message, channel, worker))
-            options = lib.ChannelOptions(handler=self._handle.keep(callback))
-            if status := lib.quick.open_channel(self._handle.node, channel, options):
+            if status := self._handle.node.open_channel(channel):
                 raise failure(
                     status,
                     f"channel {channel} cannot be opened. A replica can open at most 64 channels, "
@@ -184,40 +182,41 @@ class Inbox:
     # ---- messages ----
 
     def _serve(self) -> None:
-        items = (lib.Item * ITEMS_MAX)()
+        """The messages of channel 0, and the log lines, have a queue of their own."""
         take = self._handle.dispatcher.wrap(self._take)
-        while (n := lib.blocking.take(self._handle.node, lib.MESSAGES, items, ITEMS_MAX, -1)) >= 0:
-            for item in items[:n]:
+        while (items := self._handle.node.take(lib.QUEUE_MESSAGES, True)) is not None:
+            for kind, level, _, value in items:
                 try:
-                    take(item)
+                    take(kind, level, value)
                 except Exception:  # for example a MemoryError: the sender runs into its timeout
                     logger.exception(
                         "an incoming message could not be processed, so its sender will time out"
                     )
-                lib.quick.item_free(item)
 
-    def _take(self, item: lib.Item) -> None:
-        if item.kind == lib.LOG_LINE:
-            logger.log(10 * (item.status + 1), "%s", lib.text(ctypes.string_at(item.data)))
-        elif item.kind == lib.MESSAGE:
-            m = lib.Message.from_address(item.data)
-            self._run(0, m.token, read_message(m))
+    def _take(self, kind: int, level: int, value: typing.Any) -> None:
+        if value is None:
+            raise MemoryError
+        if kind == lib.ITEM_LOG_LINE:
+            logger.log(10 * (level + 1), "%s", value)
+        else:
+            self._run(0, value[0], Message(*value[1]))
 
-    def _on_message(
-        self, channel: int, worker: Worker, _node: int, message: typing.Any, _arg: int
-    ) -> int:
-        try:
-            m = message.contents
-            job = functools.partial(self._run, channel, m.token, read_message(m))
-            return lib.LATER if worker.offer(job, m.body_bytes) else lib.CODE_TRY_ANOTHER
-        except MemoryError:
-            return lib.CODE_TRY_ANOTHER
+    def receive(self, kind: int, channel: int, value: typing.Any) -> None:
+        """Takes an event, or a message of another channel than 0. Never waits, because the calling
+        thread also hands out the results of calls."""
+        if kind == lib.ITEM_EVENT:
+            self.on_event(PeerEvent(**value))
+            return
+        token, message = value[0], Message(*value[1])
+        job = functools.partial(self._run, channel, token, message)
+        if not self._channels[channel].offer(job, len(message.body)):
+            self._handle.node.answer(token, lib.CODE_TRY_ANOTHER, b"")
 
     def _run(self, channel: int, token: int, message: Message) -> None:
         if self._handle.why_closed:  # the sender has its outcome already
             return
         handler = self._handlers[channel]
-        answer = Answer(self._handle, lib.quick.answer, self._handle.node, token, "the handler")
+        answer = Answer(self._handle, self._handle.node, token, "the handler")
         if not self._loop or not inspect.iscoroutinefunction(handler):
             answer.give(lambda: handler(message))
         elif self._task_backlog.add(len(message.body), wait=True):
@@ -251,9 +250,3 @@ class Inbox:
     def _cancel_tasks(self) -> None:
         for task in self.tasks:
             task.cancel()
-
-
-def read_message(m: lib.Message) -> Message:
-    body = lib.memory(m.body, m.body_bytes)
-    id = id_text(m.id.origin, m.id.seq)
-    return Message(lib.text(m.from_), body, id, m.sender == lib.SENDER_CLIENT)

@@ -16,7 +16,7 @@ import sys
 import threading
 import typing
 
-from . import _library as lib
+from . import _native as lib
 
 
 def unpatched(module: str, name: str) -> typing.Any:
@@ -85,7 +85,7 @@ def role() -> Role | None:
     """None: this is a thread or a greenlet of the program."""
     if found := stand_in():
         return found.role
-    if lib.quick.in_callback():
+    if lib.in_callback():
         return CALLBACK
     with locked():
         return running.get(get_ident())
@@ -252,7 +252,7 @@ class Dispatcher:
 
     def _run_in_greenlet(self, function: typing.Callable[[], object]) -> list[object]:
         gevent = sys.modules["gevent"]
-        caller = StandIn(role(), lib.quick.raft_save_version())
+        caller = StandIn(role(), lib.save_version())
         results: list[object] = []
         ended = SimpleQueue()
         has_begun = False

@@ -4,27 +4,28 @@
 from __future__ import annotations
 
 import contextlib
-import ctypes
+import contextvars
 import inspect
 import io
 import logging
+import operator
 import os
 import typing
 import weakref
 
-from . import _library as lib
+from . import _native as lib
 from . import state as states
 from ._answers import Answer, logger
 from ._handle import Handle
 from ._threads import locked, pass_on_exit
-from .results import Error, Path, Refused, check, check_flags, id_text
+from .results import Error, Path, Refused, check, check_flags
 from .state import Entry, File, Query, Shard, Shards, State, Writer
-from .status import LogEvent, convert
+from .status import Fields, LogEvent
+
+T = typing.TypeVar("T")
 
 VERSION_MAX = (1 << 32) - 1
 ROUTINE_EVENTS = ("bootstrapped", "recovered")
-ENTRY = lib.layout_of(lib.Entry)
-pointer_at, size_at = ctypes.c_char_p.from_address, ctypes.c_size_t.from_address
 
 # The states that a log has had, by id(): a dict has no hash.
 used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
@@ -106,10 +107,10 @@ class Log:
         self.name = name
         self._state: typing.Any = state
         self._on_leadership = on_leadership
-        self._options = lib.LogOptions(
+        self._options = dict[str, typing.Any](
             data_dir=os.fsencode(data_dir),
-            name=name.encode(),
-            program=program.encode(),
+            name=name,
+            program=program,
             version=version,
             announced_version=announced_version,
             replace=replace,
@@ -119,14 +120,15 @@ class Log:
             clients=clients,
             leases=leases,
             stop_on_divergence=stop_on_divergence,
+            records_bytes_max=0,
         )
-        self._raft = ctypes.c_void_p()
-        self._shards: dict[int, Log] = {}  # that are here, by their `arg`; changed with `lock`
+        self._raft = lib.Raft()
+        self._shards: dict[int, Log] = {}  # that are here, by their numbers; changed with `lock`
         self._is_used = False
         self._why_ended = ""
-        self._has_digest = states.has_method(state, "digest")
+        self._methods: typing.Any = state.state_class if isinstance(state, Shards) else state
+        self._has_digest = states.has_method(self._methods, "digest")
         self._digest = 0  # after the last entry
-        self._reply = b""  # the library reads it until the next callback
         self._writer: Writer | None = None  # between save_begin and save
         self._is_torn = False  # `apply` has stopped, perhaps halfway
 
@@ -149,110 +151,79 @@ class Log:
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         self._handle = handle
         self._report = report
-        for name, callback in self._callbacks().items():
-            setattr(self._options, name, handle.keep(callback))
-        diag = lib.Diag()
-        check(lib.blocking.raft_open(self._raft, handle.node, self._options, diag), diag)
+        check(*self._raft.open(handle.node, self._callbacks(), self._has_digest, **self._options))
         handle.rafts[self.name] = self._raft
 
     def _callbacks(self) -> dict[str, object]:
-        """By their names in struct zmqnet_raft_options."""
-        wrap, keeping = self._handle.dispatcher.wrap, self._handle.thread_states.keeping
-        is_sharded = isinstance(self._state, Shards)
-        methods = self._state.state_class if is_sharded else self._state
-
-        def bind(name: str) -> typing.Any:
-            if is_sharded:
-                return lambda *arguments: getattr(self._shards[arguments[-1]], name)(*arguments)
-            return getattr(self, name)
-
+        """By their names in struct zmqnet_raft_options. A sharded log calls those of its shards."""
+        wrap = self._handle.dispatcher.wrap
         callbacks: dict[str, object] = {
-            "apply": lib.APPLY(
-                keeping(self._apply_in_shard if is_sharded else wrap(self._apply, self._tear))
-            ),
-            "save_begin": lib.SAVE_BEGIN(wrap(bind("_save_begin"))),
-            "save": lib.SAVE(wrap(bind("_save"))),
-            "load": lib.LOAD(wrap(bind("_load"))),
-            "on_event": lib.ON_LOG_EVENT(wrap(self._on_event)),
+            "apply": isolated(wrap(self._apply, self._tear)),
+            "save_begin": wrap(self._save_begin),
+            "save": wrap(self._save),
+            "load": wrap(self._load),
+            "on_event": wrap(self._on_event),
         }
-        if states.has_method(methods, "query"):
-            callbacks["query"] = lib.QUERY(keeping(wrap(bind("_query"), lambda: lib.CANNOT_APPLY)))
-        if states.has_method(methods, "sync"):
-            callbacks["sync"] = lib.SYNC(wrap(bind("_sync")))
-        if states.has_method(methods, "digest"):
-            callbacks["digest"] = lib.DIGEST(bind("_last_digest"))
-        if self._on_leadership or (is_sharded and states.has_method(methods, "on_leadership")):
-            callbacks["on_leadership"] = lib.ON_LEADERSHIP(wrap(bind("_lead")))
-        if is_sharded:
-            callbacks["create_shard"] = lib.CREATE_SHARD(wrap(self._create_shard))
-            callbacks["drop_shard"] = lib.DROP_SHARD(wrap(self._drop_shard))
+        if states.has_method(self._methods, "query"):
+            callbacks["query"] = isolated(wrap(self._query, lambda: (lib.CANNOT_APPLY, b"")))
+        if states.has_method(self._methods, "sync"):
+            callbacks["sync"] = wrap(self._sync)
+        if self._on_leadership:
+            callbacks["on_leadership"] = wrap(self._lead)
+        if isinstance(self._state, Shards):
+            callbacks["create_shard"] = wrap(self._create_shard)
+            callbacks["drop_shard"] = wrap(self._drop_shard)
+            if states.has_method(self._methods, "on_leadership"):
+                callbacks["on_leadership"] = wrap(self._lead)
         return callbacks
 
     # ---- shards: each is a Log that is never opened ----
 
-    def _create_shard(self, pointer: typing.Any, arg: typing.Any, _: int) -> int:
+    def _create_shard(self, raft: lib.Raft, number: int, count: int, name: str) -> object:
+        callbacks: dict[str, object] = {}
+
         def create() -> None:
-            s = pointer.contents
-            shard = Shard(s.number, s.count, lib.text(s.name))
-            state = self._state.state_class(shard)
-            log = Log(state, "", shard.name, on_leadership=getattr(state, "on_leadership", None))
-            log._handle, log._raft.value = self._handle, s.raft
+            state = self._methods(Shard(number, count, name))
+            log = Log(state, "", name, on_leadership=getattr(state, "on_leadership", None))
+            log._handle, log._raft = self._handle, raft
+            callbacks.update(log._callbacks())
             with locked():
-                arg[0] = shard.number + 1  # 0 would arrive as None
-                self._shards[shard.number + 1] = log
+                self._shards[number] = log
 
-        return attempt(self._state.state_class.__name__, create)
+        return attempt(self._methods.__name__, create) or callbacks
 
-    def _drop_shard(self, pointer: typing.Any, arg: int, _: int) -> None:
+    def _drop_shard(self, number: int, has_left: bool) -> None:
         with locked():
-            log = self._shards.pop(arg)
-            log._raft.value = None
+            log = self._shards.pop(number)
         if states.has_method(log._state, "drop"):
-            attempt("drop", lambda: log._state.drop(pointer.contents.has_left))
+            attempt("drop", lambda: log._state.drop(has_left))
 
-    def _apply_in_shard(self, *arguments: typing.Any) -> int:
-        log = self._shards[arguments[-1]]
-        return int(self._handle.dispatcher.wrap(log._apply, log._tear)(*arguments))
+    # ---- callbacks ----
 
-    # ---- callbacks: an exception that left one would make its result arbitrary ----
-
-    def _set_reply(self, data: bytes, reply: int, reply_bytes: int) -> None:
-        self._reply = pointer_at(reply).value = data
-        size_at(reply_bytes).value = len(data)
-
-    def _apply(self, entry: int, reply: int, reply_bytes: int, _: int) -> int:
+    def _apply(self, *fields: typing.Any) -> tuple[int, bytes, int]:
         try:
-            members = ENTRY.unpack_from(lib.memory_at(entry))
-            index, origin, seq, address, size, term, log_id, version, time_us = members
-            id, body = id_text(origin, seq), lib.memory(address, size)
-            code, data = states.apply(
-                self._state, Entry(index, id, body, term, log_id, version, time_us)
-            )
+            code, data = states.apply(self._state, Entry(*fields))
             if len(data) > lib.ENTRY_MAX:
                 text = (
                     "the reply of `apply` is %d bytes, but the limit is 1 MiB. The entry was "
                     "applied, and the caller gets ReplyLost"
                 )
                 logger.error(text, len(data))
-            self._set_reply(data, reply, reply_bytes)
-            if self._has_digest:  # here, since the library's own callback cannot fail
+            if self._has_digest:
                 self._digest = states.digest(self._state)
+            return code, data, self._digest
         except BaseException as error:
-            return self._cannot_apply(error, reply, reply_bytes)
-        return code
+            return self._cannot_apply(error)
 
-    def _last_digest(self, _arg: int) -> int:
-        return self._digest
-
-    def _tear(self) -> int:
+    def _tear(self, why: bytes = b"") -> tuple[int, bytes, int]:
         self._is_torn = True
-        return lib.CANNOT_APPLY
+        return lib.CANNOT_APPLY, why, self._digest
 
-    def _cannot_apply(self, error: BaseException, reply: int, reply_bytes: int) -> int:
+    def _cannot_apply(self, error: BaseException) -> tuple[int, bytes, int]:
+        why = b""
         try:
             pass_on_exit(error)
-            why = f"{type(error).__name__}: {error}".removesuffix(": ")
-            self._set_reply(why.encode(errors="replace"), reply, reply_bytes)
+            why = f"{type(error).__name__}: {error}".removesuffix(": ").encode(errors="replace")
             logger.critical(
                 "this replica cannot apply an entry, so it has stopped applying entries. Fix the "
                 "cause below, and restart the replica",
@@ -260,62 +231,58 @@ class Log:
             )
         except BaseException:  # memory is still short
             pass
-        return self._tear()
+        return self._tear(why)
 
-    def _query(self, query: typing.Any, reply: int, reply_bytes: int, _: int) -> int:
+    def _query(self, body: bytes, _txn: None, version: int, token: int) -> tuple[int, bytes]:
         try:
-            q = query.contents
-            question = Query(lib.memory(q.body, q.body_bytes))
-            question.version = q.version
+            question = Query(body)
+            question.version = version
             code, data = states.query(self._state, question)
-            if code == lib.LATER:
-                self._answer_later(q.token, data)
-            else:
-                self._set_reply(data, reply, reply_bytes)
-            return code
+            if code != lib.LATER:
+                return code, data
+            QueryAnswer(self._handle, self._raft, token, "`query`").give(lambda: data)
+            return code, b""
         except MemoryError:
-            return lib.CANNOT_APPLY
+            return lib.CANNOT_APPLY, b""
 
-    def _answer_later(self, token: int, future: object) -> None:
-        answer = QueryAnswer(self._handle, lib.quick.raft_answer, self._raft, token, "`query`")
-        answer.give(lambda: future)
-
-    def _save_begin(self, _arg: int) -> int:
+    def _save_begin(self) -> int:
         def begin() -> None:
             self._writer = states.take_snapshot(self._state)
 
         # A snapshot would make half an entry permanent.
         return -1 if self._is_torn else attempt("save", begin)
 
-    def _save(self, file: int, _arg: int) -> int:
+    def _save(self, stream: lib.Stream) -> int:
         def save() -> None:
             writer, self._writer = self._writer, None
             assert writer
-            with io.BufferedWriter(File(file, writes=True)) as out:
+            with io.BufferedWriter(File(stream, writes=True)) as out:
                 states.write_snapshot(writer, out)
 
         return attempt("save", save)
 
-    def _load(self, file: int, snapshot: typing.Any, _arg: int) -> int:
+    def _load(self, stream: lib.Stream, index: int, log_id: int, version: int) -> int:
         def load() -> None:
-            s = snapshot.contents
-            states.load(self._state, File(file, writes=False), s.index, s.log_id, s.version)
+            states.load(self._state, File(stream, writes=False), index, log_id, version)
 
         return attempt("load", load)
 
-    def _sync(self, position: typing.Any, _arg: int) -> int:
+    def _sync(self) -> object:
+        """The position, or -1."""
+        position: list[int] = []
+
         def sync() -> None:
-            position.contents.log_id, position.contents.index = self._state.sync()
+            log_id, index = self._state.sync()
+            position.extend(map(operator.index, (log_id, index)))
 
-        return -1 if self._is_torn else attempt("sync", sync)
+        return -1 if self._is_torn or attempt("sync", sync) else tuple(position)
 
-    def _lead(self, term: int, _arg: int) -> None:
+    def _lead(self, term: int) -> None:
         attempt("on_leadership", lambda: self._on_leadership and self._on_leadership(term))
 
-    def _on_event(self, pointer: typing.Any, _arg: int) -> None:
-        kind = lib.text(lib.quick.raft_event_name(pointer.contents.kind))
-        event = convert(LogEvent, pointer.contents, kind=kind)
-        level = logging.INFO if kind in ROUTINE_EVENTS else logging.WARNING
+    def _on_event(self, fields: Fields) -> None:
+        event = LogEvent(**fields)
+        level = logging.INFO if event.kind in ROUTINE_EVENTS else logging.WARNING
         if event.fatal:
             self._why_ended = event.text
             level = logging.CRITICAL
@@ -335,6 +302,12 @@ class QueryAnswer(Answer):
             return
         logger.error("`query` has failed", exc_info=error)
         self._send(lib.CANNOT_APPLY, b"")
+
+
+def isolated(callback: typing.Callable[..., T]) -> typing.Callable[..., T]:
+    """Each call starts without context variables. Otherwise an entry could change the context of
+    `decimal` for later entries, but not at a replica that has been restarted since then."""
+    return lambda *arguments: contextvars.Context().run(callback, *arguments)
 
 
 def attempt(name: str, function: typing.Callable[[], object]) -> int:

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import ctypes
 import functools
 import os
 import pathlib
@@ -13,9 +12,9 @@ import re
 import typing
 import weakref
 
-from . import _library as lib
+from . import _native as lib
 from . import _threads as threads
-from ._calls import Call, Calls, Kind
+from ._calls import Call, CallOptions, Calls, Kind
 from ._explain import Facts, explain
 from ._handle import Handle
 from ._threads import Thread, locked
@@ -27,7 +26,6 @@ from .results import (
     Path,
     Receipt,
     Result,
-    cause_text,
     check,
     check_flags,
     error_of_retry,
@@ -35,11 +33,12 @@ from .results import (
     retry_token_of,
     to_bytes,
 )
-from .status import Status, take_status
+from .status import Status, read_status
 from .watch import Watch
 
 Quorum = typing.Union[int, typing.Literal["all", "majority"]]
 Progress = typing.Callable[[Delivery], object]
+T = typing.TypeVar("T")
 AnyClient = typing.TypeVar("AnyClient", bound="Client")
 
 QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJORITY}
@@ -63,7 +62,7 @@ def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S, name: str = "timeou
 
 
 def in_range(name: str, value: int, low: int, high: int) -> int:
-    """ctypes would cut off the high bits in silence."""
+    """The extension would cut off the high bits in silence."""
     if not isinstance(value, int) or not low <= value <= high:
         raise ValueError(f"`{name}` must be an integer from {low} to {high}, not {value!r}")
     return value
@@ -77,38 +76,24 @@ def call_options(
     attempts: int | None,
     channel: int,
     wait_all: bool,
-) -> lib.Call:
+) -> CallOptions:
     if quorum not in QUORUMS and not (isinstance(quorum, int) and 0 < quorum < 1 << 31):
         raise ValueError(
             f'`quorum` must be "all", "majority" or a number of replicas, not {quorum!r}'
         )
     check_flags(idempotent=idempotent, wait_all=wait_all)
-    return lib.Call(
+    return CallOptions(
         timeout_ms=to_ms(timeout),
         attempts=0 if attempts is None else in_range("attempts", attempts, 1, lib.ATTEMPTS_MAX),
-        quorum=QUORUMS.get(quorum, quorum),
+        quorum=QUORUMS[quorum] if isinstance(quorum, str) else quorum,
         idempotent=idempotent,
         channel=in_range("channel", channel, 0, lib.CHANNEL_MAX),
         follow_up=wait_all,
     )
 
 
-def log_options(shard_key: Body | None) -> lib.LogCall:
-    if shard_key is None:
-        return lib.LogCall()
-    key = to_bytes(shard_key, "`shard_key`")
-    return lib.LogCall(key=key, key_bytes=len(key))
-
-
-def encode(name: str | None) -> bytes | None:
-    return None if name is None else name.encode()
-
-
-def with_timeout(options: lib.Call, timeout_ms: int) -> lib.Call:
-    """A copy: the cache has the original."""
-    options = lib.Call.from_buffer_copy(options)
-    options.timeout_ms = timeout_ms
-    return options
+def key_of(shard_key: Body | None) -> bytes | None:
+    return None if shard_key is None else to_bytes(shard_key, "`shard_key`")
 
 
 class Node:
@@ -142,7 +127,6 @@ class Node:
         self._message_max = 0
         if message_max is not None:
             self._message_max = in_range("message_max", message_max, 1, MESSAGE_MAX_MAX)
-        self._plain_append = lib.LogCall()  # shared, because calls start with the lock held
         self._handle = Handle()
         self._calls = Calls(self._handle)
         nodes.add(self)
@@ -375,7 +359,7 @@ class Node:
         """The peers file that this node currently uses. Raises Error if the node is closed."""
         with locked():
             self._handle.check()
-            return Peers(ctypes.c_void_p(lib.quick.node_peers(self._handle.node)))
+            return Peers(self._handle.node.peers())
 
     def update_peers(
         self, peers: Path | Peers, *, key: Path | None = None, force: bool = False
@@ -390,8 +374,7 @@ class Node:
         check_flags(force=force)
         new = peers if isinstance(peers, Peers) else Peers.load(peers)
         path = os.fsencode(key) if key else self._key_path()
-        diag = lib.Diag()
-        check(self._block(lib.blocking.peers_update, new, path, force, diag), diag)
+        check(*self._block(lib.Node.update_peers, new._file, path, force))
 
     def reload(
         self, name: str | None = None, *, force: bool = False, timeout: float | None = None
@@ -403,31 +386,31 @@ class Node:
 
         Raises Error on failure. At a client, NeverSent means that nothing was changed."""
         check_flags(force=force)
-        view, cause, diag = ctypes.c_void_p(), ctypes.c_int(), lib.Diag()
         timeout_ms = self._timeout_ms(timeout)
-        code = self._block(lib.blocking.reload, encode(name), force, timeout_ms, view, cause, diag)
-        if not view.value:
+        code, text, why, view = self._block(lib.Node.reload, name, force, timeout_ms)
+        if not view:
             replicas = tuple(self.peers.replicas) if code == lib.ENOPEER else ()
             facts = Facts(
                 "request", timeout_ms / 1000, target=name, own_name=self.name, replicas=replicas
             )
-            raise explain(failure(code, lib.text(diag.text)), facts, cause_text(cause.value))
-        return take_status(view.value)
+            raise explain(failure(code, text), facts, why)
+        return read_status(view)
 
     # ---- helpers ----
 
-    def _open(self, options: lib.Options, data_dir: bytes | None) -> None:
+    def _open(self, can_reload: bool = False, **options: typing.Any) -> None:
+        """`can_reload`: an operator can make the node read its peers file again."""
         peers = self._source
         if isinstance(peers, str):
             self._source = os.path.abspath(peers)  # the program may change its directory
             peers = Peers.load(peers)
         self._key = self._key and os.path.abspath(self._key)
-        options.key = self._key_path()
-        options.message_max = self._message_max
         self._handle.message_max = self._message_max or lib.MESSAGE_MAX
-        options.queued = True
-        diag = lib.Diag()
-        check(lib.blocking.raft_open_node(self._handle.node, peers, options, data_dir, diag), diag)
+        if can_reload and isinstance(self._source, str):
+            options["reload"] = os.fsencode(self._source)
+            options["reload_key"] = self._key_path() if self._key else None
+        options |= {"key": self._key_path(), "message_max": self._message_max}
+        check(*self._handle.node.open(peers._file, **options))
 
     def _key_path(self) -> bytes | None:
         if self._key:
@@ -443,9 +426,9 @@ class Node:
     def _timeout_ms(self, timeout: float | None) -> int:
         return self._default_timeout_ms if timeout is None else to_ms(timeout)
 
-    def _block(self, function: typing.Callable[..., int], *arguments: object) -> int:
+    def _block(self, function: typing.Callable[..., T], *arguments: object) -> T:
         call = self._calls.in_thread(self, lambda _call: function(self._handle.node, *arguments))
-        return typing.cast(int, self._calls.wait(call))
+        return typing.cast(T, self._calls.wait(call))
 
     def _backup(self, path: Path, log: str | None, timeout: float | None) -> Call:
         file = os.fsencode(path)
@@ -453,47 +436,32 @@ class Node:
             raise ValueError(f"`path` must not contain a NUL character, but it is {path!r}")
         if not os.path.isabs(file):
             file = os.path.join(os.getcwdb(), file)  # the program may change its directory
-        name = encode(self._log_name(log))
+        name = self._log_name(log)
         timeout_ms = to_ms(timeout, BACKUP_TIMEOUT_MAX_S)
 
         def back_up(call: Call) -> int:
-            index, diag = ctypes.c_uint64(), lib.Diag()
-            is_cancelled = lib.IS_CANCELLED(lambda _arg: not call.is_wanted())
-            code = lib.blocking.raft_backup_until(
-                self._handle.node, name, file, timeout_ms, is_cancelled, None, index, diag
-            )
-            check(code, diag)
-            return index.value
+            status, text, index = self._handle.node.backup(name, file, timeout_ms, call.is_wanted)
+            check(status, text)
+            return index
 
         return self._calls.in_thread(self, back_up)
 
-    def _broadcast(self, message: Body, options: lib.Call, progress: Progress | None) -> Call:
+    def _broadcast(self, message: Body, options: CallOptions, progress: Progress | None) -> Call:
         if not self.name and (options.follow_up or progress):
             raise TypeError(
                 f"`{'progress' if progress else 'wait_all'}` works only at a replica, because "
                 "a client gets only the outcomes that are known when the quorum is reached"
             )
         body = to_bytes(message, "the message")
-
-        def start(timeout_ms: int, number: int) -> object:
-            own = with_timeout(options, timeout_ms)
-            if progress:
-                own.progress = lib.address_of(self._calls.progress)
-                own.progress_arg = number
-            return lib.quick.broadcast_async(self._handle.node, body, len(body), own, None, number)
-
+        start = functools.partial(lib.broadcast, self._handle.node, body, options, bool(progress))
         call = Call(self, Kind.MESSAGE, start, options.timeout_ms, len(body))
         call.progress, call.options = progress, options
         call.handler = self._handle.handlers.get(options.channel)
         return call
 
-    def _request(self, name: str | None, message: Body, options: lib.Call) -> Call:
+    def _request(self, name: str | None, message: Body, options: CallOptions) -> Call:
         body = to_bytes(message, "the message")
-        head = (self._handle.node, encode(name), body, len(body))
-
-        def start(timeout_ms: int, number: int) -> object:
-            return lib.quick.request_async(*head, with_timeout(options, timeout_ms), None, number)
-
+        start = functools.partial(lib.request, self._handle.node, name, body, options)
         call = Call(self, Kind.MESSAGE, start, options.timeout_ms, len(body))
         call.target, call.options = name, options
         if name == self.name:
@@ -513,27 +481,16 @@ class Node:
         timeout: float | None,
     ) -> Call:
         body = to_bytes(entry, "the entry")
-        is_plain = shard_key is None and retry is None
-        options = self._plain_append if is_plain else log_options(shard_key)
-        timeout_ms = self._timeout_ms(timeout)
-        if retry is not None:
-            options.retry = retry_token_of(retry)
+        key, timeout_ms = key_of(shard_key), self._timeout_ms(timeout)
+        token = b"" if retry is None else retry_token_of(retry)
         try:
             name = self._log_name(log)
         except Error as error:
             raise error_of_retry(error, retry) from None
-        handle = self._handle
-        raft = handle.rafts.get(name) if name is not None and shard_key is None else None
-        target = None if name is None else name.encode()
-
-        def start(timeout_ms: int, number: int) -> object:
-            options.timeout_ms = timeout_ms
-            if raft is not None:
-                return lib.quick.raft_append_async(raft, body, len(body), options, None, number)
-            return lib.quick.raft_submit_async(
-                handle.node, target, body, len(body), options, None, number
-            )
-
+        if key is None and name in self._handle.rafts:
+            start = functools.partial(self._handle.rafts[name].append, body, token)
+        else:
+            start = functools.partial(lib.submit, self._handle.node, name, body, key, token)
         call = Call(self, Kind.APPEND, start, timeout_ms, len(body))
         call.retry, call.target = retry, name
         return call
@@ -549,14 +506,8 @@ class Node:
         in_range("known_hash", known_hash, 0, HASH_MAX)
         body = to_bytes(query, "the query")
         name = self._log_name(log)
-        head = (self._handle.node, encode(name), body, len(body))
-        options = log_options(shard_key)
-        options.known_hash = known_hash
-
-        def start(timeout_ms: int, number: int) -> object:
-            options.timeout_ms, options.cancel_id = timeout_ms, number
-            return lib.quick.raft_query_async(*head, options, None, number)
-
+        node, key = self._handle.node, key_of(shard_key)
+        start = functools.partial(lib.query, node, name, body, key, known_hash)
         kind = Kind.BLOCKING_QUERY if known_hash else Kind.READ
         call = Call(self, kind, start, self._timeout_ms(timeout), len(body))
         call.target = name
@@ -568,16 +519,13 @@ class Node:
                 f"the replica {self.name} can report only its own status. Use a Client to ask "
                 f"{name}"
             )
-        return self._view(lib.quick.status_async, timeout, None if self.name else name)
+        return self._view(timeout, None if self.name else name)
 
     def _view(
-        self, function: typing.Any, timeout: float | None, name: str | None, *more: object
+        self, timeout: float | None, name: str | None, traced: tuple[int, int] | None = None
     ) -> Call:
-        subject = (encode(name), *more)
-
-        def start(timeout_ms: int, number: int) -> object:
-            return function(self._handle.node, *subject, timeout_ms, self._calls.got_status, number)
-
+        origin, seq = traced or (0, 0)
+        start = functools.partial(lib.status, self._handle.node, name, bool(traced), origin, seq)
         call = Call(self, Kind.OPERATION, start, self._timeout_ms(timeout))
         call.target = name
         return call
@@ -621,7 +569,7 @@ class Client(Node):
     ) -> None:
         super().__init__(peers, key, timeout, message_max)
         self._log = log
-        self._open(lib.Options(via=encode(via), log_level=NO_LOGGING), None)
+        self._open(via=via, log_level=NO_LOGGING)
         self._finalizer = weakref.finalize(self, close_client, self._handle, self._calls)
 
     def trace(self, name: str, id: str, *, timeout: float | None = None) -> Status:
@@ -661,8 +609,7 @@ class Client(Node):
                 f"{id!r} is not a message id. Pass the `id` of a Receipt or a Message, such as "
                 "'817bdfa49b2965e7-1'"
             )
-        traced = lib.Id(int(parts[1], 16), int(parts[2]))
-        return self._view(lib.quick.trace_async, timeout, name, traced)
+        return self._view(timeout, name, (int(parts[1], 16), int(parts[2])))
 
 
 def close_client(handle: Handle, calls: Calls) -> None:

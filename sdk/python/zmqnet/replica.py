@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import ctypes
+import functools
 import logging
 import math
 import os
 import re
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from . import _threads as threads
 from ._answers import logger
 from ._calls import Call, Calls, Kind, outcome_of
@@ -20,11 +20,11 @@ from ._handle import Handle
 from ._inbox import Handler, Inbox
 from ._threads import Dispatcher, Mailbox, Thread, locked
 from .log import Log
-from .node import Node, encode, in_range
+from .node import Node, in_range
 from .peers import Peers
 from .results import Error, Path, Refused, check, check_flags, failure
 from .state import Shards, State
-from .status import LogEvent, LogStatus, PeerEvent, Timings, convert, read_log_status, read_timings
+from .status import LogEvent, LogStatus, PeerEvent, Timings, read_log_status, read_timings
 
 T = typing.TypeVar("T")
 AnyHandler = typing.TypeVar("AnyHandler", bound=Handler)
@@ -32,6 +32,7 @@ AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
 STOP_SNAPSHOT_MAX_S = 86400
 GRACE_MAX_S = 60
+REASON_BYTES_MAX = 500  # the library would cut a longer text in the middle of a character
 NOT_STARTED = "the replica is not started. Call start(), or use `with replica:`"
 SHARD_NAME = re.compile(r"(.+)\.\d+-of-\d+")
 
@@ -241,7 +242,7 @@ class Replica(Node):
             handle.why_closed = NOT_STARTED
             inbox = self._inbox = Inbox(handle, self._handlers)
             handle.dispatcher = Dispatcher()
-            self._handle, self._calls = handle, Calls(handle)
+            self._handle, self._calls = handle, Calls(handle, inbox)
             stopper = self._stopper = Stopper(self._stop)
         try:
             self._start(handle, inbox)
@@ -254,26 +255,26 @@ class Replica(Node):
 
     def _start(self, handle: Handle, inbox: Inbox) -> None:
         wants_debug = logger.isEnabledFor(logging.DEBUG)
-        options = lib.Options(
-            name=self.name.encode(),
-            listen=encode(self._listen),
+        inbox.on_event = inbox.listener("on_event", self._on_event)
+        self._open(
+            can_reload=not self._on_reload,
+            name=self.name,
+            listen=self._listen,
+            data_dir=self._logs[0]._options["data_dir"] if self._logs else None,
             stop_snapshot_ms=self._stop_snapshot_ms,
             log_level=lib.LEVEL_DEBUG if wants_debug else lib.LEVEL_INFO,
+            has_events=bool(self._on_event),
+            reload=self._reload if self._on_reload else None,
         )
-        if self._on_reload or not isinstance(self._source, Peers):
-            options.on_reload = handle.keep(lib.ON_RELOAD(self._reload))
-        if self._on_event:
-            report = inbox.listener("on_event", self._on_event)
-            callback = lib.ON_EVENT(lambda _node, event, _arg: report(read_event(event.contents)))
-            options.on_event = handle.keep(callback)
-        self._open(options, self._logs[0]._options.data_dir if self._logs else None)
 
         report_log_event = inbox.listener("on_log_event", self._on_log_event)
         for log in self._logs:
             log._open(handle, report_log_event)
         inbox.open_channels()
         if self._http:
-            self._open_http(self._http)
+            raft = next(iter(handle.rafts.values()), None)
+            token = os.fsencode(self._http_token) if self._http_token else None
+            check(*handle.http.open(handle.node, raft, self._http, token))
 
         for log in self._logs:
             log._mark_used()
@@ -281,18 +282,6 @@ class Replica(Node):
             self._calls.start_collector()
             handle.why_closed = ""
             inbox.start()
-
-    def _open_http(self, address: str) -> None:
-        try:
-            http_open = lib.http().http_open
-        except OSError as error:
-            raise Error(
-                f"`http` needs a zmqnet that was built with libmicrohttpd: {error}"
-            ) from None
-        handle, diag = self._handle, lib.Diag()
-        raft = next(iter(handle.rafts.values()), None)
-        token = os.fsencode(self._http_token) if self._http_token else None
-        check(http_open(handle.http, handle.node, raft, address.encode(), token, diag), diag)
 
     def stop(self, grace: float = 1.0) -> None:
         """Shut the replica down cleanly.
@@ -349,29 +338,21 @@ class Replica(Node):
             why = "a replica does not work in a child of fork(). Use a Client in the child"
             self._handle.why_closed = why
 
-    def _reload(self, node: int, force: bool, diag: typing.Any, _arg: int) -> int:
-        """In the node's loop. zmqnet_reload_file() would not know the path of the key."""
-        try:
-            peers = self._new_peers()
-            if not isinstance(peers, Peers):
-                raise TypeError(f"`on_reload` must return Peers, not {type(peers).__name__}")
-            return int(lib.blocking.peers_update(node, peers, self._key_path(), force, diag))
-        except BaseException as error:
-            text = str(error).partition("\n")[0].encode(errors="replace")
-            diag.contents.text = text[: lib.Diag.text.size - 1].decode(errors="ignore").encode()
-            diag.contents.code = lib.ECONFIG
-            return lib.ECONFIG
-
-    def _new_peers(self) -> object:
-        if not self._on_reload:
-            return Peers.load(str(self._source))
+    def _reload(self, force: bool) -> tuple[int, str]:
+        """Runs the program's `on_reload`, in the node's loop."""
         ask = self._handle.dispatcher.wrap(
             outcome_of, lambda: (None, Error("`on_reload` was interrupted"))
         )
-        peers, error = ask(self._on_reload)
-        if error:
-            raise error
-        return peers
+        try:
+            peers, error = ask(self._on_reload)
+            if error:
+                raise error
+            if not isinstance(peers, Peers):
+                raise TypeError(f"`on_reload` must return Peers, not {type(peers).__name__}")
+            return self._handle.node.update_peers(peers._file, self._key_path(), force)
+        except BaseException as error:
+            text = str(error).partition("\n")[0].encode(errors="replace")
+            return lib.ECONFIG, text[:REASON_BYTES_MAX].decode(errors="ignore")
 
     # ---- the logs of this replica ----
 
@@ -409,11 +390,9 @@ class Replica(Node):
         The fields `members`, `change`, `changing`, `absent`, `outdated`, `problem`, `shard_map`,
         `without_room` and `unrelated` are filled in only by status(). Raises Error if the replica
         is not running."""
-        status = lib.LogStatus()
         with locked():
             self._handle.check()
-            lib.quick.raft_status_get(self._find(log)._raft, status, ctypes.sizeof(status))
-            return read_log_status(status)
+            return read_log_status(self._find(log)._raft.status())
 
     def snapshot(self, log: str | None = None) -> None:
         """Request a snapshot of everything that this replica has applied.
@@ -422,7 +401,7 @@ class Replica(Node):
         snapshot is durable. Raises Error if the replica is not running."""
         with locked():
             self._handle.check()
-            lib.quick.raft_snapshot(self._find(log)._raft)
+            self._find(log)._raft.snapshot()
 
     def set_problem(self, text: str, log: str | None = None) -> None:
         """Report a problem that an operator must solve.
@@ -433,18 +412,17 @@ class Replica(Node):
         Callbacks may call this method. Raises Error if the replica is not running."""
         with locked():
             self._handle.check()
-            lib.quick.raft_set_problem(self._find(log)._raft, text.encode())
+            self._find(log)._raft.set_problem(text.encode())
 
     def timings(self, log: str | None = None) -> Timings:
         """Return histograms of how long commits, disk syncs, `apply` and snapshots took.
 
         Callbacks may call this method. Raises Error if the replica is not running."""
-        timings = lib.LogTimings()
-        name = self._find(log).name.encode()
+        name = self._find(log).name
         with locked():
             self._handle.check()
-            size = ctypes.sizeof(timings)
-            check(lib.quick.raft_timings_get(self._handle.node, name, timings, size))
+            status, timings = self._handle.node.timings(name)
+        check(status)
         return read_timings(timings)
 
     def _find(self, name: str | None) -> Log:
@@ -479,13 +457,7 @@ class Replica(Node):
         self, function: typing.Callable[[], object], log: str | None, timeout: float | None
     ) -> Call:
         raft = self._find(self._log_name(log))._raft
-
-        def start(timeout_ms: int, number: int) -> object:
-            if not raft:  # a shard that has left
-                return lib.ECLOSED
-            options = lib.LogCall(timeout_ms=timeout_ms)
-            return lib.quick.raft_read_async(raft, options, self._calls.reader, number)
-
+        start = functools.partial(raft.read, self._calls.read)
         call = Call(self, Kind.READ_LOCAL, start, self._timeout_ms(timeout))
         call.reader, call.target = function, log
         return call
@@ -498,7 +470,7 @@ class Replica(Node):
         `name` is a Prometheus metric name in lower case. A name that ends in "_total" is a counter,
         and any other name is a gauge. Raises Error for an invalid name, or for more than 64 names.
         Does nothing without the option `http`."""
-        status = self._tell_http("http_number", name.encode(), help.encode(), value)
+        status = self._server().set_number(name, help.encode(), value)
         if status == lib.EFULL:
             raise failure(
                 status,
@@ -518,7 +490,7 @@ class Replica(Node):
         `text` is in the Prometheus text format, and replaces the previous text. Raises Error if it
         exceeds 16 MiB or does not end with a newline. Does nothing without the option `http`."""
         data = text.encode()
-        if status := self._tell_http("http_metrics", data):
+        if status := self._server().set_metrics(data):
             texts = {
                 lib.EINVAL: "the metrics text must end with a newline",
                 lib.ETOOBIG: f"the metrics text is {len(data)} bytes, but the limit is 16 MiB",
@@ -530,7 +502,7 @@ class Replica(Node):
 
         Raises Error if the replica is not running. Does nothing without the option `http`."""
         check_flags(ready=ready)
-        self._tell_http("http_ready", ready)
+        self._server().set_ready(ready)
 
     def log_line(self, id: str, text: str, level: int = logging.INFO) -> None:
         """Publish a log line of your program at /events.
@@ -541,16 +513,8 @@ class Replica(Node):
 
         Raises Error if the replica is not running. Does nothing without the option `http`."""
         native_level = min(max(level // 10 - 1, lib.LEVEL_DEBUG), lib.LEVEL_ERROR)
-        self._tell_http("http_log", native_level, id.encode(), text.encode())
+        self._server().log_line(native_level, id.encode(), text.encode())
 
-    def _tell_http(self, function: str, *arguments: object) -> int | None:
-        with locked():
-            self._handle.check()
-            if not self._handle.http:
-                return None
-            result: int | None = getattr(lib.http(), function)(self._handle.http, *arguments)
-            return result
-
-
-def read_event(event: lib.Event) -> PeerEvent:
-    return convert(PeerEvent, event, clash=event.code == lib.ECLASH)
+    def _server(self) -> lib.Http:
+        self._handle.check()
+        return self._handle.http

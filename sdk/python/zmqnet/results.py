@@ -4,20 +4,17 @@
 from __future__ import annotations
 
 import copyreg
-import ctypes
 import dataclasses
-import functools
 import os
 import typing
 
-from . import _library as lib
+from . import _native as lib
+from ._native import cause_text as cause_text
 
 Body = typing.Union[str, bytes, bytearray, memoryview]
 Path = typing.Union[str, "os.PathLike[str]"]
 
 CODE_MAX = lib.CODE_MAYBE_DONE - 1  # of those that are free for programs
-OUTCOMES = [lib.text(lib.quick.outcome_name(number)) for number in range(6)]
-RESULT = lib.layout_of(lib.Result)
 
 
 class Delivery(typing.NamedTuple):
@@ -29,19 +26,6 @@ class Delivery(typing.NamedTuple):
     code: int  # the handler's code if it refused the message, otherwise 0
     why: str  # the cause of the outcome "unknown" or "never_sent"
     reply: bytes
-
-
-class UnreadReceipt:
-    """Owns a receipt of the library."""
-
-    __slots__ = ("address",)
-    _free = lib.quick.receipt_free  # the module may be gone when the last one is deleted
-
-    def __init__(self, address: int) -> None:
-        self.address = ctypes.c_void_p(address)
-
-    def __del__(self) -> None:
-        self._free(self.address)
 
 
 @dataclasses.dataclass(init=False)
@@ -61,8 +45,8 @@ class Receipt:
     config_differs: bool  # whether the coordinator's peers file differs from this client's
     deliveries: dict[str, Delivery]  # by the name of the replica
 
-    def __init__(self, address: int) -> None:
-        self._unread = UnreadReceipt(address)
+    def __init__(self, unread: object) -> None:
+        self._unread = unread
 
     def __getstate__(self) -> dict[str, object]:
         """For pickle and copy, which must not get the library's memory."""
@@ -76,7 +60,7 @@ class Receipt:
                 raise AttributeError(name)
             unread = self.__dict__.get("_unread")
             if unread:  # else another thread has read them a moment ago
-                self.__dict__.update(read_receipt(unread.address.value))
+                self.__dict__.update(read_receipt(unread))
                 self.__dict__.pop("_unread", None)
             return self.__dict__[name]
 
@@ -126,7 +110,7 @@ class Error(Exception):
     @property
     def name(self) -> str:
         """The symbolic name of `status`, such as "EFULL", or "" if `status` is 0."""
-        return lib.text(lib.quick.error_name(self.status)) if self.status else ""
+        return lib.error_name(self.status) if self.status else ""
 
     def __reduce__(self) -> tuple[typing.Any, ...]:
         """For pickle, which would give the text to __init__() of Refused as its code."""
@@ -196,15 +180,8 @@ ERRORS = {
 TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.EDEADLK, lib.ENEVERSENT, lib.EUNKNOWN)
 
 
-origin_text = functools.lru_cache(1024)("{:016x}".format)
-
-
-def id_text(origin: int, seq: int) -> str:
-    return f"{origin_text(origin)}-{seq}"
-
-
-def cause_text(cause: int) -> str:
-    return lib.text(lib.quick.cause_text(cause)) if cause else ""
+def text_of(reply: bytes) -> str:
+    return reply.decode(errors="replace")
 
 
 def to_bytes(value: object, what: str) -> bytes:
@@ -234,33 +211,31 @@ def refusal_of(refused: Refused) -> tuple[int, bytes]:
 
 def failure(status: int, text: str = "", result: Receipt | Result | None = None) -> Error:
     """The exception for a status that is not 0."""
-    error = ERRORS.get(status, Error)(
-        text or lib.text(lib.quick.error_text(status)), status, result
-    )
+    error = ERRORS.get(status, Error)(text or lib.error_text(status), status, result)
     error._is_generic = not text
     return error
 
 
-def check(status: int, diag: lib.Diag | None = None) -> None:
+def check(status: int, text: str = "") -> None:
     if status != 0:
-        raise failure(status, lib.text(diag.text) if diag else "")
+        raise failure(status, text)
 
 
 def error_of_receipt(receipt: Receipt) -> Error:
     status = receipt.status
     refusal = next((d for d in receipt.deliveries.values() if d.outcome == "refused"), None)
     if status == lib.EREFUSED and refusal:
-        return Refused(refusal.code, lib.text(refusal.reply), receipt)
+        return Refused(refusal.code, text_of(refusal.reply), receipt)
     return failure(status, "", receipt)
 
 
 def error_of_result(result: Result) -> Error | None:
     if result.status in (lib.ENOSPACE, lib.EABORTED):
-        return failure(result.status, lib.text(result.reply), result)
+        return failure(result.status, text_of(result.reply), result)
     if result.status != 0:
         return failure(result.status, "", result)
     if result.code != 0:
-        return Refused(result.code, lib.text(result.reply), result)
+        return Refused(result.code, text_of(result.reply), result)
     return None
 
 
@@ -282,43 +257,16 @@ def error_of_retry(error: Error, earlier: Error | None) -> Error:
     )
 
 
-def read_delivery(d: lib.Delivery) -> Delivery:
-    reply = lib.memory(d.reply, d.reply_bytes)
-    outcome = OUTCOMES[d.outcome] if d.outcome < len(OUTCOMES) else "?"
-    return Delivery(lib.text(d.name), outcome, d.rtt_us, d.code, cause_text(d.cause), reply)
-
-
-def read_receipt(address: int) -> dict[str, object]:
+def read_receipt(unread: object) -> dict[str, object]:
     """The fields of a Receipt."""
-    r = lib.Receipt.from_address(address)
-    deliveries = map(read_delivery, lib.elements(lib.quick.receipt_delivery, address))
-    numbers = "status need have of elapsed_us attempts peers_hash config_differs".split()
-    return {
-        **{name: getattr(r, name) for name in numbers},
-        "id": id_text(r.id.origin, r.id.seq),
-        "via": lib.text(r.via),
-        "why": cause_text(r.cause),
-        "deliveries": {delivery.name: delivery for delivery in deliveries},
-    }
+    fields = lib.read_receipt(unread)
+    fields["deliveries"] = {each["name"]: Delivery(**each) for each in fields["deliveries"]}
+    return fields
 
 
-def take_result(address: int) -> Result:
-    """Of an entry or a query, whose memory is freed."""
-    try:
-        members = RESULT.unpack_from(lib.memory_at(address))
-        status, cause, origin, seq, index, code, reply_address, size, _, _, since, hash = members
-        retry_token = b""
-        if status == lib.EUNKNOWN and since:
-            retry_token = bytes(lib.Result.from_address(address).retry_token)
-        reply, why = lib.memory(reply_address, size), cause_text(cause)
-        return Result(status, id_text(origin, seq), index, code, reply, why, retry_token, hash)
-    finally:
-        lib.quick.result_free(ctypes.c_void_p(address))
-
-
-def retry_token_of(unknown: Error) -> lib.RetryToken:
+def retry_token_of(unknown: Error) -> bytes:
     """Of an append that has raised Unknown, for the library."""
     retry_token = getattr(getattr(unknown, "receipt", None), "retry_token", None)
     if not retry_token:
         raise TypeError("`retry` must be the Unknown exception that append() raised")
-    return lib.RetryToken.from_buffer_copy(retry_token)
+    return bytes(retry_token)

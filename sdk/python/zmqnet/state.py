@@ -4,14 +4,13 @@
 from __future__ import annotations
 
 import concurrent.futures
-import ctypes
 import dataclasses
 import errno
 import inspect
 import io
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from ._answers import logger
 from ._threads import pass_on_exit, stand_in
 from .results import CODE_MAX, Body, Refused, refusal_of, to_bytes
@@ -142,7 +141,7 @@ def save_version() -> int:
     Call it in `save`, or in the function that `save` returns, to decide which format to write.
     `load` receives the same number as Snapshot.version. Anywhere else, the result is 0."""
     greenlet = stand_in()
-    return greenlet.save_version if greenlet else int(lib.quick.raft_save_version())
+    return greenlet.save_version if greenlet else lib.save_version()
 
 
 def check_state(state: object) -> None:
@@ -272,22 +271,12 @@ def load(state: typing.Any, raw: typing.Any, index: int, log_id: int, version: i
             )
 
 
-STDIO: lib.Prototypes = {
-    "fread": (ctypes.c_size_t, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, lib.FILE),
-    "fwrite": (ctypes.c_size_t, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_size_t, lib.FILE),
-    "ferror": (ctypes.c_int, lib.FILE),
-    "fseek": (ctypes.c_int, lib.FILE, ctypes.c_long, ctypes.c_int),
-    "ftell": (ctypes.c_long, lib.FILE),
-}
-stdio = lib.Functions(ctypes.CDLL(None), STDIO, prefix="")
-
-
 class File(io.RawIOBase):
-    """A FILE of the library."""
+    """A snapshot that the library reads or writes."""
 
-    def __init__(self, file: int, writes: bool) -> None:
+    def __init__(self, stream: lib.Stream, writes: bool) -> None:
         super().__init__()
-        self._file = file
+        self._stream = stream
         self._writes = writes
         self._written = 0
 
@@ -301,23 +290,15 @@ class File(io.RawIOBase):
         return not self._writes
 
     def readinto(self, buffer: typing.Any) -> int:
-        target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
-        n: int = stdio.fread(target, 1, len(buffer), self._file)
-        if stdio.ferror(self._file):
-            raise OSError("the snapshot cannot be read")
-        return n
+        return self._stream.readinto(buffer)
 
     def write(self, buffer: typing.Any) -> int:
-        data = bytes(buffer)
-        if stdio.fwrite(data, 1, len(data), self._file) != len(data):
-            raise OSError("the snapshot cannot be written")
-        self._written += len(data)
-        return len(data)
+        n = self._stream.write(buffer)
+        self._written += n
+        return n
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        if stdio.fseek(self._file, offset, whence) != 0:
-            raise OSError(errno.EINVAL, f"cannot seek to offset {offset} in the snapshot")
-        return self.tell()
+        return self._stream.seek(offset, whence)
 
     def tell(self) -> int:
-        return self._written if self._writes else int(stdio.ftell(self._file))
+        return self._written if self._writes else self._stream.tell()

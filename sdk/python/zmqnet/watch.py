@@ -11,7 +11,7 @@ import contextlib
 import queue
 import typing
 
-from . import _library as lib
+from . import _native as lib
 from ._calls import Call, Calls
 from ._handle import Handle
 from ._threads import Mailbox

@@ -3,6 +3,8 @@
  * Gives a running node a new peers file. The caller's thread reads the key; the loop accepts or
  * rejects the change.
  */
+#include "mesh/api/update.h"
+
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -60,21 +62,28 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
     return rc;
 }
 
-int zmqnet_reload_file(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *path)
+int zn_reload_files(zmqnet_node *node, bool force, struct zmqnet_diag *diag, const char *peers_path,
+                    const char *key_path)
 {
-    const char *file = path;
-    const char *slash = strrchr(file, '/');
-    char key[PATH_MAX];
+    const char *slash = strrchr(peers_path, '/');
+    int dir_bytes = slash ? (int)(slash + 1 - peers_path) : 0;
+    char beside[PATH_MAX];
+    if (!key_path &&
+        snprintf(beside, sizeof beside, "%.*skeys/%s.key", dir_bytes, peers_path, node->name) <
+            PATH_MAX &&
+        zn_fs_access(beside) == 0)
+        key_path = beside;
     zmqnet_peers *peers = NULL;
-    int dir_bytes = slash ? (int)(slash + 1 - file) : 0;
-    bool fits =
-        snprintf(key, sizeof key, "%.*skeys/%s.key", dir_bytes, file, node->name) < PATH_MAX;
-    int rc = zmqnet_peers_load(file, &peers, diag, 1, NULL);
+    int rc = zmqnet_peers_load(peers_path, &peers, diag, 1, NULL);
     if (rc == 0)
-        rc = zmqnet_peers_update(node, peers, fits && zn_fs_access(key) == 0 ? key : NULL, force,
-                                 diag);
+        rc = zmqnet_peers_update(node, peers, key_path, force, diag);
     zmqnet_peers_free(&peers);
     return rc;
+}
+
+int zmqnet_reload_file(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *path)
+{
+    return zn_reload_files(node, force, diag, path, NULL);
 }
 
 /* Only the number of references changes, so the cast is allowed. */

@@ -243,6 +243,10 @@ struct zn_completion;
 int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completion **completion);
 void zn_completion_post(struct zn_completion *completion, enum zmqnet_item_kind kind, int status,
                         void *data);
+/* For a handler: copies its message into a queue, as an item with `arg`. Returns what the handler
+ * must return, which is ZMQNET_LATER, or ZMQNET_CODE_TRY_ANOTHER if the queue is full. */
+int zn_node_queue_message(zmqnet_node *node, enum zmqnet_queue queue,
+                          const struct zmqnet_message *message, void *arg);
 
 /* Returns the origin of the client's ids in this process, or 0 if the client cannot start in this
  * process. Any thread. */

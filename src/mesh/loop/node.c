@@ -218,10 +218,8 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
     node->stop_snapshot_us = snapshot_ms == ZMQNET_NO_SNAPSHOT ? 0 : snapshot_ms * ZN_MS;
     node->options = *o;
     node->logger = (struct zn_logger){o->logger, o->logger_arg, o->log_level, NULL};
-    if (o->queued && !o->handler) {
+    if (o->queued && !o->handler)
         node->options.handler = zn_queue_message;
-        node->options.handler_arg = &node->queues[ZMQNET_QUEUE_MESSAGES];
-    }
     if (o->queued && !o->logger)
         node->logger = (struct zn_logger){zn_queue_log_line, &node->queues[ZMQNET_QUEUE_MESSAGES],
                                           o->log_level, NULL};

@@ -109,13 +109,14 @@ void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *co
     zn_completion_post(p, ZMQNET_ITEM_RECEIPT, copy ? receipt->status : ZMQNET_ENOMEM, copy);
 }
 
-int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *queue)
+int zn_node_queue_message(zmqnet_node *node, enum zmqnet_queue queue,
+                          const struct zmqnet_message *m, void *arg)
 {
-    struct zn_queue *q = queue;
+    struct zn_queue *q = &node->queues[queue];
     size_t from_bytes = strlen(m->from) + 1;
     if (q->bytes >= zn_scaled_bytes(node->scale, ZN_SIZE_QUEUED_MESSAGES))
         return ZMQNET_CODE_TRY_ANOTHER;
-    struct zn_completion *p = zn_completion_new(q, NULL);
+    struct zn_completion *p = zn_completion_new(q, arg);
     if (!p)
         return ZMQNET_CODE_TRY_ANOTHER;
     struct zmqnet_message *copy = malloc(sizeof *copy + m->body_bytes + from_bytes);
@@ -132,6 +133,12 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
     q->bytes += p->bytes;
     zn_completion_post(p, ZMQNET_ITEM_MESSAGE, 0, copy);
     return ZMQNET_LATER;
+}
+
+int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *unused)
+{
+    (void)unused;
+    return zn_node_queue_message(node, ZMQNET_QUEUE_MESSAGES, message, NULL);
 }
 
 /* Drops the log line if the queue is full or memory is short. */

@@ -47,9 +47,8 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max);
 /* Allocates a completion for this queue. Returns NULL if out of memory. */
 struct zn_completion *zn_completion_new(struct zn_queue *q, void *arg);
 
-/* Callbacks that queue their input as an item. The last argument is the queue, or for
- * zn_queue_receipt() a completion. */
-int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *queue);
+/* Callbacks that queue their input as an item. */
+int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *unused);
 void zn_queue_log_line(enum zmqnet_level level, const char *id, const char *text, void *queue);
 void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *completion);
 

@@ -19,6 +19,13 @@ int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node, zmqnet_raft *log, co
 
 void zmqnet_http_ready(zmqnet_http *http, bool ready) {}
 
+int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help, double value)
+{
+    return ZMQNET_EINVAL;
+}
+
+int zmqnet_http_metrics(zmqnet_http *http, const char *text) { return ZMQNET_EINVAL; }
+
 void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, const char *id, const char *text)
 {
 }

@@ -13,7 +13,7 @@ import typing
 
 from pydantic_core import to_json
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Refused
 from . import layout
 from .schema import Misfit, fields_in

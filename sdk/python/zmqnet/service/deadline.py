@@ -8,7 +8,6 @@ command or query does not end even so, the last resort is to end the process."""
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import hashlib
 import math
 import queue
@@ -18,6 +17,7 @@ import types
 import typing
 
 from .._calls import Outcome
+from .._native import CpuFuse, abort_overdue, raise_in_thread
 from .._threads import Mailbox, Thread, get_ident, new_lock, sleep
 
 T = typing.TypeVar("T")
@@ -29,15 +29,6 @@ GRACE_SECONDS = 10.0  # after the service's limit, for a call that cannot be int
 QUARANTINE_FACTOR = 10  # times the service's limit
 QUARANTINE_QUERIES_MAX = 1000
 DEBUGGERS = ("bdb", "pydevd", "_pydevd")  # how the names of their modules start
-LAST_WORDS = (
-    b"zmqnet: a command or query has exceeded `run_timeout` and cannot be interrupted, so this "
-    b"process is aborted. Look for a blocking call, a slow function in C such as a regular "
-    b"expression, or a loop that catches BaseException"
-)
-
-raise_in_thread = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
-# Prints its argument and the stack of every thread, and aborts. It does not need the GIL.
-fatal_error = ctypes.CFUNCTYPE(None, ctypes.c_char_p)(("Py_FatalError", ctypes.pythonapi))
 
 
 class DeadlineExceeded(BaseException):
@@ -58,71 +49,13 @@ def is_in_debugger(thread: int) -> bool:
     return frame is not None
 
 
-class SigEvent(ctypes.Structure):
-    """`struct sigevent` of Linux, for SIGEV_THREAD."""
-
-    _fields_ = [
-        ("argument", ctypes.c_char_p),
-        ("signal", ctypes.c_int),
-        ("notify", ctypes.c_int),
-        ("function", type(fatal_error)),
-        ("rest", ctypes.c_char * 64),
-    ]
-
-
-class CpuFuse:
-    """Aborts the process when a thread has used too much CPU time. No thread of Python can do that
-    while a function in C holds the GIL, so this is a timer of the kernel: timer_create(2). CPU time
-    does not pass while the process is stopped. If the kernel refuses the timer, nothing happens."""
-
-    SIGEV_THREAD = 2
-    FRESH_SECONDS = 1  # the calls of this period share one system call
-
-    def __init__(self, seconds: float) -> None:
-        self._libc = ctypes.PyDLL("librt.so.1")
-        self._set_time = self._libc.timer_settime
-        itimerspec = ctypes.c_long * 4
-        self._armed = itimerspec(0, 0, math.ceil(seconds) + self.FRESH_SECONDS, 0)
-        self._disarmed = itimerspec()
-        self._fresh_until = 0.0
-        self._timer: ctypes.c_void_p | None = None
-        self._thread = 0  # whose time the timer counts
-
-    def arm(self, thread: int, now: float) -> None:
-        """`thread` is the calling thread. It may have the id of a thread that has ended."""
-        if thread == self._thread and now < self._fresh_until:
-            return
-        self._fresh_until = now + self.FRESH_SECONDS
-        if thread == self._thread and self._set(self._armed):
-            return
-        self.close()
-        self._thread = thread
-        timer, event = ctypes.c_void_p(), SigEvent(LAST_WORDS, 0, self.SIGEV_THREAD, fatal_error)
-        clock = time.CLOCK_THREAD_CPUTIME_ID
-        if self._libc.timer_create(clock, ctypes.byref(event), ctypes.byref(timer)) == 0:
-            self._timer = timer
-            self._set(self._armed)
-
-    def disarm(self) -> None:
-        self._fresh_until = 0.0
-        self._set(self._disarmed)
-
-    def close(self) -> None:
-        timer, self._timer = self._timer, None
-        if timer is not None:
-            self._libc.timer_delete(timer)
-
-    def _set(self, times: object) -> bool:
-        return self._timer is not None and self._set_time(self._timer, 0, times, None) == 0
-
-
 class Watchdog:
     """Watches one call at a time. It takes no lock, because an interrupted call could leave a lock
     held. Instead, each side sets its own flag and then reads the flag of the other side."""
 
     def __init__(self, limit_seconds: float) -> None:
         self.limit_seconds = limit_seconds  # the service's, for a command or a query
-        self._fuse = CpuFuse(limit_seconds + GRACE_SECONDS)
+        self._fuse = CpuFuse(math.ceil(limit_seconds + GRACE_SECONDS))
         self._limit_at: float | None = None  # when the running command or query reaches that limit
         self._overdue_ticks = 0
         self._deadline: float | None = None  # of the running call
@@ -162,7 +95,7 @@ class Watchdog:
                     self._is_idle = False
                     self._wake.put(None)
                 if is_call:
-                    self._fuse.arm(self._target, now)
+                    self._fuse.arm(now)
                 else:
                     self._fuse.disarm()
                 result = function(*arguments)
@@ -182,7 +115,7 @@ class Watchdog:
         while self._is_firing:
             sleep(0)
         if self._has_fired:
-            raise_in_thread(ctypes.c_ulong(self._target), None)
+            raise_in_thread(self._target, None)
 
     def _is_due(self, deadline: float) -> bool:
         late = time.monotonic() - deadline
@@ -196,7 +129,7 @@ class Watchdog:
             return
         self._overdue_ticks += 1
         if self._overdue_ticks * TICK_SECONDS > GRACE_SECONDS:
-            fatal_error(LAST_WORDS)
+            abort_overdue()
 
     def _watch(self) -> None:
         while not self._is_closed:
@@ -208,7 +141,7 @@ class Watchdog:
             if deadline is not None and self._is_due(deadline):
                 self._abort_if_overdue()
                 self._has_fired = True
-                raise_in_thread(ctypes.c_ulong(self._target), ctypes.py_object(DeadlineExceeded))
+                raise_in_thread(self._target, DeadlineExceeded)
             self._is_firing = False
             self._is_idle = True
             if self._deadline is None and not self._is_closed:
@@ -273,7 +206,7 @@ class Detached:
                 with self._lock:
                     self._target = 0
                     if self._is_interrupted:
-                        raise_in_thread(ctypes.c_ulong(get_ident()), None)
+                        raise_in_thread(get_ident(), None)
         except BaseException as error:
             outcome = None, error
         self.outcome = outcome
@@ -288,7 +221,7 @@ class Detached:
             self._is_interrupted = True
             frame, trace = sys._current_frames().get(self._target), None
             if self._target:
-                raise_in_thread(ctypes.c_ulong(self._target), ctypes.py_object(DeadlineExceeded))
+                raise_in_thread(self._target, DeadlineExceeded)
         while frame and frame.f_globals is not globals():
             trace = types.TracebackType(trace, frame, frame.f_lasti, frame.f_lineno or 0)
             frame = frame.f_back

@@ -25,7 +25,7 @@ import struct
 import time
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from ..peers import Peers, init_keys
 from ..results import Error
 from .methods import Code

@@ -17,7 +17,7 @@ import typing
 
 from pydantic_core import from_json, to_json
 
-from .. import _library as lib
+from .. import _native as lib
 from .._answers import logger
 from .._threads import Mailbox
 from ..results import CODE_MAX, Refused, refusal_of
@@ -30,7 +30,7 @@ from .methods import Stamp
 from .metrics import Counters
 from .schema import Misfit
 from .state import Call, StateClass
-from .store import LentStore, LogStore, Store, WriteFailed
+from .store import Store
 from .transaction import NotYet, dump
 from .values import HALF_PAIR, Json, Mismatch, Scope, UnknownField, has_half_pair, is_unicode, show
 
@@ -195,7 +195,7 @@ class Executor:
     def _reply_to(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
         if isinstance(error, NotYet):
             return NOT_YET if is_command else lib.CANNOT_APPLY, str(error).encode()
-        if isinstance(error, WriteFailed):
+        if isinstance(error, lib.WriteFailed):
             return error.status, b""
         if isinstance(error, KeyboardInterrupt) and not self._watchdog:
             raise error
@@ -334,7 +334,7 @@ class Executor:
             catalog = self._current_catalog(store)
             in_context: typing.Callable[..., Reply] = self._context.copy().run
             run = functools.partial(in_context, self._run_timer, item, catalog, stamp)
-            reply = run_detached(run, store) if isinstance(store, LogStore) else run(store)
+            reply = run_detached(run, store) if isinstance(store, lib.Txn) else run(store)
         except BaseException as error:
             store.fail()
             reply = self._reply_to(item.name, error, TIMER_SECONDS, True)
@@ -487,18 +487,24 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
         call.end()
 
 
-def run_detached(function: typing.Callable[[Store], Reply], store: LogStore) -> Reply:
+def run_detached(function: typing.Callable[[Store], Reply], store: lib.Txn) -> Reply:
     """Runs the command of a timer in another thread, which can be abandoned. Each new leader tries
     a timer again, so a timer that is blocked in C would otherwise stop one replica after another.
     """
-    lent, ended = LentStore(store), Mailbox()
+    ended = Mailbox()
+
+    def run() -> Reply:
+        store.borrow()
+        return function(store)
+
     try:
-        thread = Detached(lambda: function(lent.borrow()), lambda: ended.put(None), may_wait=False)
+        store.lend()
+        thread = Detached(run, lambda: ended.put(None), may_wait=False)
         with contextlib.suppress(queue.Empty):
             ended.get(TIMER_SECONDS)
         outcome = thread.outcome
     finally:
-        lent.end()
+        store.take_back()
     reply, error = outcome or (None, thread.interrupt())
     if error is not None:
         raise error

@@ -13,7 +13,7 @@ import typing
 from pydantic_core import to_json
 from typing_extensions import Self
 
-from .. import _library as lib
+from .. import _native as lib
 from .._answers import logger
 from .._calls import schedule
 from .._explain import Facts, explain

@@ -17,7 +17,7 @@ import queue
 import time
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from .. import _threads, node
 from .._answers import logger
 from .._explain import Facts, explain

@@ -11,7 +11,7 @@ import pathlib
 import re
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from .._answers import logger
 from ..node import to_ms
 from ..results import Error, Path, check_flags

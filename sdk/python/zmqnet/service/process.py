@@ -15,7 +15,7 @@ import traceback
 import types
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Error
 
 POOLS = ("multiprocessing.pool", "multiprocessing.managers", "concurrent.futures.process")

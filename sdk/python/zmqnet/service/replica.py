@@ -17,12 +17,12 @@ import typing
 
 from pydantic_core import from_json, to_json
 
-from .. import _library as lib
+from .. import _native as lib
 from .._answers import logger
 from .._handle import Handle
 from .._inbox import Message
 from .._threads import Mailbox
-from ..log import Log
+from ..log import Log, isolated
 from ..node import Client
 from ..replica import Replica
 from ..results import Error, Refused
@@ -35,7 +35,6 @@ from .executor import ABORTED, FAILED, SCHEMA_QUERY, Executor, Reply
 from .methods import Stamp
 from .scheduler import Scheduler
 from .schema import Misfit
-from .store import LogStore
 from .tasks import Runner
 from .values import Json
 
@@ -48,7 +47,6 @@ REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replic
 METRICS_SECONDS = 1.0
 BACKLOG_QUERY = b'{"admin":"backlog"}'
 STATELESS_ROLES = ("witness", "none")
-REQUEST = lib.layout_of(lib.Request)
 
 
 @dataclasses.dataclass
@@ -124,9 +122,9 @@ class Leadership:
 
 
 class ServiceLog(Log):
-    """A transactional log whose state is an Executor. An exception must not leave a callback,
-    because ctypes would then return an arbitrary code, which might commit half a command."""
+    """A transactional log whose state is an Executor."""
 
+    _state: Executor
     _check_state = staticmethod(lambda state: None)
     last_alarm: LogEvent | None = None  # the last event that needs an operator
 
@@ -138,49 +136,32 @@ class ServiceLog(Log):
             self.last_alarm = event
 
     def _callbacks(self) -> dict[str, object]:
-        keeping = self._handle.thread_states.keeping
         return {
-            "execute": lib.EXECUTE(keeping(self._execute)),
-            "query": lib.QUERY(keeping(self._query)),
-            "on_leadership": lib.ON_LEADERSHIP(self._lead),
-            "on_event": lib.ON_LOG_EVENT(self._on_event),
+            "execute": isolated(self._execute),
+            "query": isolated(self._query),
+            "on_leadership": self._lead,
+            "on_event": self._on_event,
         }
 
     def _mark_used(self) -> None:
         """Runs just before the node starts. So `zmqnet wait --log` cannot succeed too early."""
         super()._mark_used()
-        lib.quick.raft_set_problem(self._raft, b"the service is starting")
-        if self._handle.http:
-            lib.http().http_ready(self._handle.http, False)
+        self._raft.set_problem(b"the service is starting")
+        self._handle.http.set_ready(False)
 
-    def _execute(self, request: int, txn: int, reply: int, reply_bytes: int, _: int) -> int:
-        store = None
+    def _execute(
+        self, body: bytes, txn: lib.Txn, time_us: int, term: int, index: int, timeout_ms: int
+    ) -> Reply:
         try:
-            store, members = LogStore(txn), REQUEST.unpack_from(lib.memory_at(request))
-            _, _, address, size, term, index, _, time_us, _, timeout_ms = members
-            body, stamp = lib.memory(address, size), Stamp(time_us, term, index)
-            code, data = self._state.execute(body, store, stamp, timeout_ms / 1000)
-            self._set_reply(data, reply, reply_bytes)
-            return int(code)
+            return self._state.execute(body, txn, Stamp(time_us, term, index), timeout_ms / 1000)
         except BaseException:  # a MemoryError while a failure is being reported
-            return lib.EABORTED
-        finally:
-            if store:
-                store.end()
+            return lib.EABORTED, b""
 
-    def _query(self, query: typing.Any, reply: int, reply_bytes: int, _: int) -> int:
-        store = None
+    def _query(self, body: bytes, txn: typing.Any, _version: int, _token: int) -> Reply:
         try:
-            q = query.contents
-            store = LogStore(q.txn)
-            code, data = self._state.query(lib.memory(q.body, q.body_bytes), store)
-            self._set_reply(data, reply, reply_bytes)
-            return int(code)
+            return self._state.query(body, txn)
         except BaseException:
-            return lib.CANNOT_APPLY
-        finally:
-            if store:
-                store.end()
+            return lib.CANNOT_APPLY, b""
 
 
 class RunningReplica:
@@ -321,7 +302,7 @@ class RunningService:
             restore_as_copy=hosted.restore_as_copy,
             on_leadership=self._on_leadership,
         )
-        self.log._options.records_bytes_max = hosted.records_bytes_max
+        self.log._options["records_bytes_max"] = hosted.records_bytes_max
 
     def tend(self) -> bool:
         """As RunningReplica.tend()."""

@@ -10,7 +10,7 @@ import functools
 import operator
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from . import reachable
 from .catalog import StoredIndex, split_row
 from .declarations import IndexType, TableType, member_of, observers

@@ -20,7 +20,7 @@ import typing
 
 from pydantic_core import from_json
 
-from .. import _library as lib
+from .. import _native as lib
 from .._answers import logger
 from .._threads import Mailbox, Thread
 from ..results import Error

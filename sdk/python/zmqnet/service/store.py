@@ -4,33 +4,18 @@
 from __future__ import annotations
 
 import bisect
-import copy
-import functools
 import typing
-
-from .. import _library as lib
-from .._threads import get_ident, new_lock
 
 Records = typing.Iterator[tuple[bytes, bytes]]
 
 CHUNK_MAX = 2000
 
-ENDED = (
-    "the state of a service can be used only while its command or query is running, and only in "
-    "that thread. Return the values that you need, instead of keeping a table or `self`"
-)
-
-
-class WriteFailed(Exception):
-    """The library has refused a write. It explains the reason to the caller by itself."""
-
-    def __init__(self, status: int) -> None:
-        super().__init__(lib.text(lib.quick.error_text(status)))
-        self.status = status
-
 
 class Store(typing.Protocol):
-    """The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`."""
+    """The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`.
+
+    The store of a replicated log is a Txn of the extension. There, a write that the library refuses
+    raises WriteFailed, and the library explains the reason to the caller by itself."""
 
     def get(self, key: bytes) -> bytes | None:
         ...
@@ -56,100 +41,6 @@ class Store(typing.Protocol):
     def fail(self) -> None:
         """Takes back the writes that refuse_but_commit() would commit. To the library, a failure is
         a refusal too, and a deadline may have interrupted those writes."""
-
-
-class LogStore:
-    """The store of a replicated log. The library frees the transaction when its callback returns.
-    So each method checks that the callback is still running, and in the calling thread."""
-
-    __slots__ = ("_txn", "_thread", "_record", "_refusals")
-
-    def __init__(self, txn: int) -> None:
-        self._txn = txn
-        self._thread: int | None = get_ident()
-        self._record = lib.Record()
-        self._refusals: list[int] = []  # the savepoint of refuse_but_commit(), if there is one
-
-    def end(self) -> None:
-        self._thread = None
-
-    def _live(self) -> int:
-        if self._thread != get_ident():
-            raise RuntimeError(ENDED)
-        return self._txn
-
-    def get(self, key: bytes) -> bytes | None:
-        record = self._record
-        if not lib.quick.txn_get(self._live(), key, len(key), record):
-            return None
-        return lib.memory(record.value, record.value_bytes)
-
-    def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
-        keys, record = lib.KeyRange(None, 0, low, len(low), high, len(high), reverse), lib.Record()
-        step, read = lib.quick.txn_next, lib.memory
-        while step(self._live(), keys, record):
-            yield read(record.key, record.key_bytes), read(record.value, record.value_bytes)
-
-    def count(self, low: bytes, high: bytes) -> int:
-        keys = lib.KeyRange(None, 0, low, len(low), high, len(high))
-        return int(lib.quick.txn_count(self._live(), keys))
-
-    def put(self, key: bytes, value: bytes) -> None:
-        if status := lib.quick.txn_put(self._live(), key, len(key), value, len(value)):
-            raise WriteFailed(status)
-
-    def delete(self, key: bytes) -> None:
-        if status := lib.quick.txn_delete(self._live(), key, len(key)):
-            raise WriteFailed(status)
-
-    def savepoint(self) -> int:
-        return int(lib.quick.txn_savepoint(self._live()))
-
-    def refuse_but_commit(self, savepoint: int) -> None:
-        if status := lib.quick.txn_rollback(self._live(), savepoint):
-            raise WriteFailed(status)
-        self._refusals.append(savepoint)
-        lib.quick.txn_commit_on_refusal(self._txn)
-
-    def fail(self) -> None:
-        if self._refusals:
-            self.refuse_but_commit(self._refusals.pop())
-
-
-class LentStore:
-    """Lets another thread use a LogStore while the callback waits for that thread. When end() has
-    returned, that thread is not inside of the library, and cannot enter it again."""
-
-    def __init__(self, store: LogStore) -> None:
-        self._store = copy.copy(store)  # which shares the list of refusals
-        self._lock = new_lock()
-        self._has_ended = False
-
-    def borrow(self) -> Store:
-        """Call it in the other thread."""
-        with self._lock:
-            if not self._has_ended:
-                self._store._thread = get_ident()
-        return typing.cast(Store, self)
-
-    def end(self) -> None:
-        self._has_ended = True
-        with self._lock:
-            self._store.end()
-
-    def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
-        records = self._store.scan(low, high, reverse)
-        while record := self._locked(next, records, None):
-            yield record
-
-    def __getattr__(self, name: str) -> typing.Any:
-        return functools.partial(self._locked, getattr(self._store, name))
-
-    def _locked(self, function: typing.Callable[..., object], *arguments: object) -> typing.Any:
-        if self._has_ended:  # a busy thread would otherwise keep the lock from end()
-            raise RuntimeError(ENDED)
-        with self._lock:
-            return function(*arguments)
 
 
 class SortedKeys:

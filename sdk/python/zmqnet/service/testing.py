@@ -14,7 +14,7 @@ import typing
 
 from pydantic_core import from_json
 
-from .. import _library as lib
+from .. import _native as lib
 from .._explain import too_large
 from ..results import Error, Refused
 from . import deploy, work

@@ -8,7 +8,7 @@ import itertools
 import json
 import typing
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Error
 from ..service.values import Json
 from ..service.work import BATCH_MAX

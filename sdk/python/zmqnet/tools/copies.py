@@ -17,7 +17,7 @@ import typing
 
 from pydantic_core import from_json
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Error
 from ..service.catalog import FORMAT, read_schema
 from ..service.store import MemoryStore

@@ -17,7 +17,7 @@ import typing
 
 from pydantic_core import from_json, to_json
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Error, Refused
 from ..service import exchange, layout, opening, work
 from ..service.catalog import read_schema

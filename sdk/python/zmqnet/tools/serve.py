@@ -7,7 +7,7 @@ import argparse
 import signal
 import sys
 
-from .. import _library as lib
+from .. import _native as lib
 from ..results import Error
 from ..service.handle import pause
 from ..service.host import POLL_SECONDS, Host, hosts

@@ -15,7 +15,7 @@ import typing
 
 from pydantic_core import to_json
 
-from .. import _library as lib
+from .. import _native as lib
 from .._explain import Facts, explain
 from ..node import Client
 from ..results import Error, Unknown

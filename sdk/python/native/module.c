@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: MIT */
+#include "native.h"
+
+/* Constants of the public headers. Their names in Python lack "ZMQNET_". */
+#define CONSTANTS(X)                                                                               \
+    X(ATTEMPTS_MAX) X(CANNOT_APPLY) X(CAUSE_LEGACY) X(CAUSE_MESH) X(CAUSE_NO_RIGHT) X(CAUSE_TOO_OLD) \
+    X(CHANNEL_MAX) X(CHANNEL_REPLICAS) X(CODE_MAYBE_DONE) X(CODE_TRY_ANOTHER) X(ENTRY_MAX) \
+    X(ITEM_LOG_LINE) X(ITEM_MESSAGE) X(ITEM_RECEIPT) X(ITEM_RESULT) X(LATER) X(LEVEL_DEBUG) \
+    X(LEVEL_ERROR) X(LEVEL_INFO) X(MESSAGE_MAX) X(NO_SNAPSHOT) X(QUEUE_MESSAGES) X(QUEUE_RESULTS) \
+    X(QUORUM_ALL) X(QUORUM_MAJORITY) X(RECORD_KEY_MAX) X(RECORD_VALUE_MAX) X(TIMEOUT_MAX_MS) \
+    X(TIMEOUT_MS)
+
+static bool add_constants(PyObject *module)
+{
+#define CONSTANT(name) {#name, ZMQNET_##name},
+#define ERROR(name, value, text) {#name, value},
+    static const struct {
+        const char *name;
+        long long value;
+    } constants[] = {CONSTANTS(CONSTANT) ZMQNET_ERRORS(ERROR)};
+    for (size_t i = 0; i < sizeof constants / sizeof *constants; i++) {
+        PyObject *value = PyLong_FromLongLong(constants[i].value);
+        int rc = PyModule_AddObjectRef(module, constants[i].name, value);
+        Py_XDECREF(value);
+        if (rc != 0)
+            return false;
+    }
+    return PyModule_AddStringConstant(module, "VERSION", zmqnet_version()) == 0;
+}
+
+static PyObject *error_name(PyObject *module, PyObject *args)
+{
+    int code;
+    return PyArg_ParseTuple(args, "i", &code) ? py_text(zmqnet_error_name(code)) : NULL;
+}
+
+static PyObject *error_text(PyObject *module, PyObject *args)
+{
+    int code;
+    return PyArg_ParseTuple(args, "i", &code) ? py_text(zmqnet_error_text(code)) : NULL;
+}
+
+static PyObject *cause_text(PyObject *module, PyObject *args)
+{
+    unsigned cause;
+    return PyArg_ParseTuple(args, "I", &cause) ? py_text(zmqnet_cause_text(cause)) : NULL;
+}
+
+static PyObject *counter_text(PyObject *module, PyObject *args)
+{
+    const char *name;
+    return PyArg_ParseTuple(args, "s", &name) ? py_text(zmqnet_counter_text(name)) : NULL;
+}
+
+static PyObject *in_callback(PyObject *module, PyObject *unused)
+{
+    return PyBool_FromLong(zmqnet_in_callback());
+}
+
+static PyObject *save_version(PyObject *module, PyObject *unused)
+{
+    return PyLong_FromUnsignedLong(zmqnet_raft_save_version());
+}
+
+PyMODINIT_FUNC PyInit__native(void);
+
+PyMODINIT_FUNC PyInit__native(void)
+{
+    static PyMethodDef functions[] = {
+        PY_METHOD("error_name", error_name, METH_VARARGS),
+        PY_METHOD("error_text", error_text, METH_VARARGS),
+        PY_METHOD("cause_text", cause_text, METH_VARARGS),
+        PY_METHOD("counter_text", counter_text, METH_VARARGS),
+        PY_METHOD("in_callback", in_callback, METH_NOARGS),
+        PY_METHOD("save_version", save_version, METH_NOARGS),
+        {0},
+    };
+    /* The state is global, because PyGILState_Ensure() knows only the main interpreter. */
+    static PyModuleDef definition = {
+        PyModuleDef_HEAD_INIT,
+        .m_name = "zmqnet._native",
+        .m_size = -1,
+        .m_methods = functions,
+    };
+    static bool (*const parts[])(PyObject *) = {
+        add_constants, py_add_threads, py_add_peers, py_add_stream, py_add_txn,
+        py_add_items,  py_add_node,    py_add_calls, py_add_log,    py_add_http,
+    };
+    PyObject *module = PyModule_Create(&definition);
+    for (size_t i = 0; module && i < sizeof parts / sizeof *parts; i++)
+        if (!parts[i](module))
+            Py_CLEAR(module);
+    return module;
+}

@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: MIT
+"""The extension module, whose source is in sdk/python/native. The headers in include/ describe the
+functions behind it. An `int` result is the library's status, unless a comment says otherwise."""
+
+from collections.abc import Callable
+from typing import Any, TypeAlias, final
+
+Name: TypeAlias = str | bytes | None
+Fields: TypeAlias = dict[str, Any]  # the fields of one of the package's dataclasses
+Outcome: TypeAlias = tuple[int, str]  # a status, and the text of a failure
+# The kind, the status or log level, the number of the call or channel, and the value. The value is
+# None if memory was short.
+Item: TypeAlias = tuple[int, int, int, Any]
+
+VERSION: str
+
+# The constants of the headers, without "ZMQNET_", and further kinds of items.
+ATTEMPTS_MAX: int
+CANNOT_APPLY: int
+CAUSE_LEGACY: int
+CAUSE_MESH: int
+CAUSE_NO_RIGHT: int
+CAUSE_TOO_OLD: int
+CHANNEL_MAX: int
+CHANNEL_REPLICAS: int
+CODE_MAYBE_DONE: int
+CODE_TRY_ANOTHER: int
+EABORTED: int
+EADDR: int
+EADDRINUSE: int
+EAPPLY: int
+ECLASH: int
+ECLOSED: int
+ECONFIG: int
+ECONFLICT: int
+EDEADLK: int
+EDIVERGED: int
+EFULL: int
+EHELLO: int
+EINCARNATION: int
+EINVAL: int
+ENEVERSENT: int
+ENOFILE: int
+ENOLEADER: int
+ENOLOG: int
+ENOMEM: int
+ENOPEER: int
+ENOQUORUM: int
+ENOSPACE: int
+ENTRY_MAX: int
+EPROTO: int
+EREFUSED: int
+EREPLY: int
+ESECURITY: int
+ESTATE: int
+ESYSTEM: int
+ETOOBIG: int
+ETOOOLD: int
+EUNCHANGED: int
+EUNKNOWN: int
+ITEM_DELIVERY: int
+ITEM_EVENT: int
+ITEM_LOG_LINE: int
+ITEM_MESSAGE: int
+ITEM_NO_STATUS: int
+ITEM_RECEIPT: int
+ITEM_RESULT: int
+ITEM_STATUS: int
+LATER: int
+LEVEL_DEBUG: int
+LEVEL_ERROR: int
+LEVEL_INFO: int
+MESSAGE_MAX: int
+NO_SNAPSHOT: int
+QUEUE_MESSAGES: int
+QUEUE_RESULTS: int
+QUORUM_ALL: int
+QUORUM_MAJORITY: int
+RECORD_KEY_MAX: int
+RECORD_VALUE_MAX: int
+TIMEOUT_MAX_MS: int
+TIMEOUT_MS: int
+
+def error_name(code: int, /) -> str: ...
+def error_text(code: int, /) -> str: ...
+def cause_text(cause: int, /) -> str: ...
+def counter_text(name: str, /) -> str: ...
+def in_callback() -> bool: ...
+def save_version() -> int: ...
+
+# ---- threads.c ----
+
+def raise_in_thread(thread: int, exception: type[BaseException] | None, /) -> None:
+    """None withdraws an exception that has not been raised yet."""
+
+def abort_overdue() -> None: ...
+
+@final
+class CpuFuse:
+    def __new__(cls, seconds: int, /) -> CpuFuse: ...
+    def arm(self, now: float, /) -> None:
+        """Counts the time of the calling thread. `now` is time.monotonic()."""
+    def disarm(self) -> None: ...
+    def close(self) -> None: ...
+
+# ---- peers.c ----
+
+@final
+class PeersFile:
+    def fields(self) -> Fields: ...
+    def role(self, log: str, name: str, /) -> str: ...
+    def shards(self, log: str, /) -> int: ...
+
+def peers_load(path: Name, /) -> tuple[int, PeersFile | None, list[str]]: ...
+def peers_parse(text: bytes, /) -> tuple[int, PeersFile | None, list[str]]: ...
+def shard_of(key: bytes, shards: int, /) -> int: ...
+def keys_init(peers: Name, directory: Name, /) -> Outcome: ...
+def key_new(path: Name, /) -> Outcome:
+    """On success, the text is the public key."""
+
+# ---- stream.c and txn.c ----
+
+@final
+class Stream:
+    def readinto(self, buffer: Any, /) -> int: ...
+    def write(self, buffer: Any, /) -> int: ...
+    def seek(self, offset: int, whence: int, /) -> int: ...
+    def tell(self) -> int: ...
+
+class WriteFailed(Exception):
+    status: int
+
+@final
+class Scan:
+    def __iter__(self) -> Scan: ...
+    def __next__(self) -> tuple[bytes, bytes]: ...
+
+@final
+class Txn:
+    """A Store, as service/store.py describes it."""
+
+    def lend(self) -> None:
+        """Offers the transaction to the first thread that calls borrow()."""
+    def borrow(self) -> None: ...
+    def take_back(self) -> None:
+        """Afterwards the borrower can no longer use the transaction."""
+    def get(self, key: bytes, /) -> bytes | None: ...
+    def scan(self, low: bytes, high: bytes, reverse: bool = False, /) -> Scan: ...
+    def count(self, low: bytes, high: bytes, /) -> int: ...
+    def put(self, key: bytes, value: bytes, /) -> None: ...
+    def delete(self, key: bytes, /) -> None: ...
+    def savepoint(self) -> int: ...
+    def refuse_but_commit(self, savepoint: int, /) -> None: ...
+    def fail(self) -> None: ...
+
+# ---- items.c, node.c and calls.c ----
+
+def read_receipt(unread: object, /) -> Fields: ...
+
+@final
+class Node:
+    def open(
+        self,
+        peers: PeersFile,
+        *,
+        name: Name = None,
+        via: Name = None,
+        key: Name = None,
+        listen: Name = None,
+        data_dir: Name = None,
+        message_max: int = 0,
+        log_level: int = 0,
+        stop_snapshot_ms: int = 0,
+        has_events: bool = False,
+        reload: Callable[[bool], Outcome] | Name = None,
+        reload_key: Name = None,
+    ) -> Outcome:
+        """`reload` is a function that gets `force`, or the path of the peers file."""
+    def close(self) -> None: ...
+    def __bool__(self) -> bool:
+        """Whether the node is open."""
+    def open_channel(self, channel: int, /) -> int:
+        """The channel's messages go to QUEUE_RESULTS."""
+    def start(self) -> int: ...
+    def fd(self) -> int: ...
+    def process(self) -> int: ...
+    def stop(self, grace_ms: int, /) -> None: ...
+    def take(self, queue: int, waits: bool, /) -> list[Item] | None:
+        """Returns None if the node has stopped and the queue is empty."""
+    def answer(self, token: int, code: int, reply: bytes, /) -> int: ...
+    def peers(self) -> PeersFile: ...
+    def update_peers(self, peers: PeersFile, key: Name, force: bool, /) -> Outcome: ...
+    def reload(
+        self, peer: Name, force: bool, timeout_ms: int, /
+    ) -> tuple[int, str, str, Fields | None]:
+        """Returns the status, the text and the cause of a failure, and the replica's Status."""
+    def backup(
+        self, log: Name, path: Name, timeout_ms: int, is_wanted: Callable[[], bool], /
+    ) -> tuple[int, str, int]:
+        """Returns the status, the text of a failure, and the index."""
+    def timings(self, log: str, /) -> tuple[int, Fields]: ...
+
+def broadcast(
+    node: Node, body: bytes, options: tuple[int, ...], has_progress: bool, timeout_ms: int, number: int, /
+) -> int: ...
+def request(
+    node: Node, peer: Name, body: bytes, options: tuple[int, ...], timeout_ms: int, number: int, /
+) -> int: ...
+def submit(
+    node: Node, log: Name, body: bytes, key: bytes | None, retry_token: bytes, timeout_ms: int, number: int, /
+) -> int: ...
+def query(
+    node: Node, log: Name, body: bytes, key: bytes | None, known_hash: int, timeout_ms: int, number: int, /
+) -> int: ...
+def cancel_query(node: Node, number: int, /) -> int: ...
+def status(
+    node: Node, peer: Name, is_trace: bool, origin: int, seq: int, timeout_ms: int, number: int, /
+) -> int: ...
+
+# ---- log.c and http.c ----
+
+@final
+class Raft:
+    def open(
+        self, node: Node, callbacks: dict[str, object], has_digest: bool, **options: Any
+    ) -> Outcome: ...
+    def close(self) -> None: ...
+    def __bool__(self) -> bool:
+        """Whether the log is open, or the shard is still at this replica."""
+    def append(self, body: bytes, retry_token: bytes, timeout_ms: int, number: int, /) -> int: ...
+    def read(self, reader: Callable[[int, int], None], timeout_ms: int, number: int, /) -> int:
+        """The reader gets a status and the number."""
+    def answer(self, token: int, code: int, reply: bytes, /) -> int: ...
+    def status(self) -> Fields: ...
+    def snapshot(self) -> None: ...
+    def set_problem(self, text: bytes, /) -> None: ...
+    def transfer_leadership(self) -> None: ...
+
+@final
+class Http:
+    def open(self, node: Node, log: Raft | None, address: str, token_file: Name, /) -> Outcome: ...
+    def close(self) -> None: ...
+    def set_ready(self, is_ready: bool, /) -> None: ...
+    def set_number(self, name: str, help: bytes, value: float, /) -> int: ...
+    def set_metrics(self, text: bytes, /) -> int: ...
+    def log_line(self, level: int, id: bytes, text: bytes, /) -> None: ...
