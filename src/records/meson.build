@@ -2,6 +2,7 @@
 # src/meson.build explains the tags.
 sources = {
   'effects.c': [],
+  'key_part.c': [],
   'quota.c': [],
   'read_set.c': [],
   'records.c': ['marked', 'hooked'],

@@ -5,6 +5,7 @@
  * docs/reference/service-protocol.md specifies them.
  */
 import { types } from "node:util";
+import { addon } from "../addon.cjs";
 import { Mismatch, describe, halfPair, isUnicode } from "./values.js";
 
 export const SCHEMA = "s";
@@ -23,11 +24,9 @@ export const PART = "p"; // of a long line, during an import
 export const KEY_BYTES_MAX = 4096; // ZMQNET_RECORD_KEY_MAX
 export const VALUE_BYTES_MAX = 1 << 20; // ZMQNET_RECORD_VALUE_MAX
 
-/* The first byte of each part of a key. */
-const [NULL, FALSE, TRUE, NEGATIVE, ZERO, POSITIVE, BYTES, STRING, INSTANT, LOCAL_TIME] =
+/* The first byte of each part of a key. src/records/key_part.h describes the parts. */
+const [NULL, FALSE, TRUE, NEGATIVE, NUMBER, POSITIVE, BYTES, STRING, INSTANT, LOCAL_TIME] =
     "\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a";
-const EXPONENT_BIAS = 0x8000;
-const INFINITE = "\xff\xff\0";
 
 export const bytesOf = (text) =>
     /^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
@@ -63,43 +62,10 @@ function invert(bytes) {
     return inverted;
 }
 
-const encodeBytes = (bytes) =>
-    `${bytes.replaceAll("\x01", "\x01\x02").replaceAll("\0", "\x01\x01")}\0`;
-
-/* The number is 0.DIGITS times 10 ** exponent. All types of numbers share this encoding. */
-function encodeDigits(isNegative, digits, exponent) {
-    if (exponent >= EXPONENT_BIAS - 1) throw new Mismatch("is too large a number for a key");
-    let end = digits.length; // /0+$/ would take quadratic time
-    while (digits[end - 1] === "0") end--;
-    const magnitude = `${bigEndian(exponent + EXPONENT_BIAS, 2)}${digits.slice(0, end)}\0`;
-    return isNegative ? NEGATIVE + invert(magnitude) : POSITIVE + magnitude;
-}
-
-function encodeNumber(number) {
-    if (number === 0 || number === 0n) return ZERO;
-    if (typeof number === "bigint" || Number.isSafeInteger(number)) {
-        const digits = String(number < 0 ? -number : number);
-        return encodeDigits(number < 0, digits, digits.length);
-    }
-    if (!Number.isFinite(number))
-        return number < 0 ? NEGATIVE + invert(INFINITE) : POSITIVE + INFINITE;
-    const [mantissa, exponent] = Math.abs(number).toExponential().split("e");
-    return encodeDigits(number < 0, mantissa.replace(".", ""), Number(exponent) + 1);
-}
-
-function encodeAscending(value) {
-    if (typeof value === "string") {
-        if (!isUnicode(value)) throw halfPair();
-        return STRING + encodeBytes(bytesOf(value));
-    }
-    const isNumber = typeof value === "number" && !Number.isNaN(value);
-    if (isNumber || typeof value === "bigint") return encodeNumber(value);
-    if (typeof value === "boolean") return value ? TRUE : FALSE;
-    if (value === null) return NULL;
-    if (types.isDate(value) && !Number.isNaN(value.getTime()))
-        return INSTANT + encodeNumber(BigInt(value.getTime()) * 1000n);
-    if (Buffer.isBuffer(value)) return BYTES + encodeBytes(value.toString("latin1"));
-    throw new Mismatch(`is ${describe(value)}, which has no sort order`);
+function encode(kind, data, isDescending) {
+    const part = addon.keyPart(kind.charCodeAt(0), data, isDescending);
+    if (part === undefined) throw new Mismatch("is too large a number for a key");
+    return part;
 }
 
 /* Each kind of value has a name, and the lowest and the highest first byte of its key parts. */
@@ -125,5 +91,16 @@ export const kindOf = (part, isDescending) =>
 /* Encodes one part of a key, so that the bytes sort as the values do. No encoding is a prefix of
  * another one, so parts can be concatenated, and inverting a part reverses its order. */
 export function encodePart(value, isDescending = false) {
-    return isDescending ? invert(encodeAscending(value)) : encodeAscending(value);
+    if (typeof value === "string") {
+        if (!isUnicode(value)) throw halfPair();
+        return encode(STRING, value, isDescending);
+    }
+    const isNumber = typeof value === "number" && !Number.isNaN(value);
+    if (isNumber || typeof value === "bigint") return encode(NUMBER, String(value), isDescending);
+    if (typeof value === "boolean") return encode(value ? TRUE : FALSE, "", isDescending);
+    if (value === null) return encode(NULL, "", isDescending);
+    if (types.isDate(value) && !Number.isNaN(value.getTime()))
+        return encode(INSTANT, `${value.getTime()}e3`, isDescending);
+    if (Buffer.isBuffer(value)) return encode(BYTES, value, isDescending);
+    throw new Mismatch(`is ${describe(value)}, which has no sort order`);
 }

@@ -16,6 +16,9 @@
  * Each file calls only files further down.
  *
  *   module.c    the constants, and the assembly of the module
+ *   plan.c      Plan: converts between the values of a type and JSON
+ *   json.c      reads and writes plain JSON
+ *   keys.c      encodes the parts of a key
  *   http.c      Http: the HTTP server of a replica
  *   log.c       Raft: a replicated log, whose callbacks run Python code
  *   calls.c     starts the calls of a node
@@ -48,6 +51,8 @@
  * the argument. A name or a path must not contain NUL, whereas a message ends at its first NUL. */
 int py_to_name(PyObject *value, void *string);
 int py_to_message(PyObject *value, void *string);
+/* For METH_FASTCALL. Raises TypeError unless the numbers are equal. */
+bool py_has_arguments(Py_ssize_t given_n, Py_ssize_t expected_n);
 
 /* NULL becomes "", and invalid UTF-8 is replaced. */
 PyObject *py_text(const char *string);
@@ -181,5 +186,10 @@ bool py_add_calls(PyObject *module);
 int py_to_raft(PyObject *value, void *raft);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
+
+/* ---- keys.c and plan.c ---- */
+
+bool py_add_keys(PyObject *module);
+bool py_add_plan(PyObject *module);
 
 #endif

@@ -28,6 +28,13 @@ int py_to_name(PyObject *value, void *string) { return to_string(value, string, 
 
 int py_to_message(PyObject *value, void *string) { return to_string(value, string, false); }
 
+bool py_has_arguments(Py_ssize_t given_n, Py_ssize_t expected_n)
+{
+    if (given_n != expected_n)
+        PyErr_Format(PyExc_TypeError, "expected %zd arguments, not %zd", expected_n, given_n);
+    return given_n == expected_n;
+}
+
 PyObject *py_text(const char *string)
 {
     return PyUnicode_DecodeUTF8(string, string ? (Py_ssize_t)strlen(string) : 0, "replace");

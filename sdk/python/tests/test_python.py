@@ -604,7 +604,7 @@ def finalize(*_):
 with replica(state=Sum()) as alpha:
     alpha.handler(lambda message: None)
     gc.callbacks.append(finalize), gc.set_threshold(1)
-    while len(outcomes) < 4:  # the node's loop, `apply`, the handler, the results
+    while len(outcomes) < 3:  # `apply`, the handler, the results. The loop runs no Python
         alpha.status(), alpha.append("1"), alpha.send("")
     gc.callbacks.clear()
 assert set(outcomes.values()) == {"EDEADLK"}, outcomes"""

@@ -244,3 +244,34 @@ class Http:
     def set_number(self, name: str, help: bytes, value: float, /) -> int: ...
     def set_metrics(self, text: bytes, /) -> int: ...
     def log_line(self, level: int, id: bytes, text: bytes, /) -> None: ...
+
+# ---- keys.c and plan.c ----
+
+KEY_NULL: int
+KEY_FALSE: int
+KEY_TRUE: int
+KEY_NUMBER: int
+KEY_BYTES: int
+KEY_STRING: int
+KEY_INSTANT: int
+KEY_LOCAL_TIME: int
+
+def key_part(kind: int, value: object, is_descending: bool, /) -> bytes:
+    """The data of the part is the value if that is bytes, and otherwise str(value). Raises
+    OverflowError for a number that is out of range or malformed."""
+
+PLAN_OTHER: int
+PLAN_PLAIN: int
+PLAN_CHOICE: int
+PLAN_UUID: int
+PLAN_LIST: int
+PLAN_DICT: int
+PLAN_NULLABLE: int
+PLAN_CHECKED: int
+PLAN_RECORD: int
+
+@final
+class Plan:
+    def __new__(cls, kind: int, codec: object, details: tuple[object, ...], /) -> Plan: ...
+    def read(self, text: bytes, scope: object, /) -> Any: ...
+    def write(self, value: object, scope: object, /) -> bytes: ...

@@ -93,6 +93,7 @@ class TableType:
         # How to notice that a command has changed an indexed field of a row: see notice_changes().
         # These are the paths from the row to each object that has such a field.
         self.watched_paths: set[tuple[str, ...]] = set()
+        self.watched_classes: set[type] = set()  # of those objects
         self.has_unwatchable_rows = False  # a dict cannot report its changes
 
     def encode_key(self, key: object, scope: Scope) -> tuple[bytes, Json]:
@@ -133,7 +134,7 @@ class IndexType:
             if record.cls is dict:
                 self.table.has_unwatchable_rows = True
             elif not issubclass(record.cls, tuple):
-                notice_changes(record.cls)
+                self.table.watched_classes.add(record.cls)
                 self.table.watched_paths.add(column._path_[:depth])
             codec = record.fields[name].codec
             path.append(record.fields[name])
@@ -174,7 +175,8 @@ def notice_changes(cls: typing.Any) -> None:
 
     A command must find its own changes through an index. Without this, each search would have to
     compare all rows that the command has read so far, so a loop would take quadratic time. The
-    commit does not depend on it."""
+    commit does not depend on it. The wrapper slows down every assignment, so it is installed only
+    when a command first has more rows than it can compare."""
     if "__zmqnet_observed__" in vars(cls):
         return
     original = cls.__setattr__

@@ -7,14 +7,11 @@ import datetime
 import typing
 import uuid
 
-from pydantic_core import from_json
-
 from . import work
 from .definition import Signature
 from .idempotency import check_key
 from .methods import CommandMethod, Duration, P, TaskFunction, duration_us, running
 from .state import Call
-from .values import Mismatch, Scope
 
 TIMESTAMP_MIN = 1.5e9  # as a delay, this would be 47 years
 
@@ -53,7 +50,8 @@ def set_timer(
         due_us = work.to_us(when)
     signature = find(call, command, call.definition.commands, "command")
     id = str(uuid.uuid4()) if key is None else f"{work.TIMER}:{check_key(key)}"
-    add(call, work.Item(id, work.TIMER, signature.name, encode(signature, args, kwargs), due_us))
+    text = signature.stored_call(signature.bind(args, kwargs))
+    add(call, work.Item(id, work.TIMER, signature.name, text, due_us))
 
 
 def cancel_timer(key: str) -> bool:
@@ -74,7 +72,8 @@ def enqueue(task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
     call, now_us = running_command("enqueue")
     signature = find(call, task, call.definition.tasks, "task")
     id = str(uuid.uuid4())  # a counter would start again from its old value after a restore
-    add(call, work.Item(id, work.TASK, signature.name, encode(signature, args, kwargs), now_us))
+    text = signature.stored_call(signature.bind(args, kwargs))
+    add(call, work.Item(id, work.TASK, signature.name, text, now_us))
     return id
 
 
@@ -103,16 +102,6 @@ def find(
     if noun == "command" and isinstance(given, TaskFunction):
         text += ". To start a task later, set a timer for a command that enqueues it"
     raise TypeError(text)
-
-
-def encode(signature: Signature, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
-    """Checks the constraints now, because later there is no caller who could be told."""
-    text = signature.stored_call(signature.bind(args, kwargs))
-    try:
-        signature.args.decode(from_json(text)["args"], Scope())
-    except Mismatch as mismatch:
-        raise mismatch.at(signature.name)
-    return text
 
 
 def add(call: Call, item: work.Item) -> None:

@@ -20,8 +20,7 @@ from .methods import Code, CommandMethod, Method, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
-from .transaction import dump
-from .values import Json, Mismatch, Scope
+from .values import Json, Mismatch, Scope, dump
 
 SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
 
@@ -60,11 +59,15 @@ class Signature:
         self.result = Compiler(Use.RESULT).compile(hints["return"], f"{self.title}, its result")
         self._signature = inspect.Signature(parameters)
         self._positional = [p.name for p in parameters if p.kind == p.POSITIONAL_OR_KEYWORD]
+        required = [number for number, p in enumerate(parameters, 1) if p.default is p.empty]
+        self._required_n = max(required, default=0)  # of positional arguments, if there is no other
         self._runs_constructors = any(record.cls is not dict for record in compiler.records)
+        fields = (field for record in compiler.records for field in record.fields.values())
+        self._has_defaults = any(field.default is not None for field in fields)
 
     def bind(self, args: tuple[object, ...], kwargs: dict[str, object]) -> dict[str, object]:
         """The arguments by name. The replica supplies the defaults of those that are missing."""
-        if not kwargs and len(args) == len(self._positional) == len(self.args.fields):
+        if not kwargs and self._required_n <= len(args) <= len(self._positional):
             return dict(zip(self._positional, args))
         try:
             return self._signature.bind(*args, **kwargs).arguments
@@ -76,9 +79,10 @@ class Signature:
         """Raises TypeError unless the method would receive the same values."""
         scope = Scope()
         try:
+            if not self._runs_constructors:
+                return self.args.plan.write(given, scope)
             json = self.args.encode(given, scope)
-            if self._runs_constructors:
-                self._check_constructors(json, scope)
+            self._check_constructors(json, scope)
             return dump(json)
         except Mismatch as mismatch:
             mismatch.path = mismatch.path.removeprefix(".") or "an argument"
@@ -109,7 +113,12 @@ class Signature:
     def stored_call(self, given: dict[str, object]) -> bytes:
         """The call of a timer or a task. It names the fields that have their defaults, so that the
         previous release can still run it after a rollback."""
-        args, optional = self.encode_args(given), self.without_defaults(given)[1]
+        args = self.encode_args(given)
+        try:  # checks the constraints now, because later there is no caller who could be told
+            self.args.plan.read(args, Scope())
+        except Mismatch as mismatch:
+            raise mismatch.at(self.name)
+        optional = self._has_defaults and self.without_defaults(given)[1]
         return self.head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
 
 

@@ -20,8 +20,7 @@ from .definition import Definition
 from .methods import ATTEMPTS_MAX
 from .rows import check_sizes
 from .store import Store
-from .transaction import dump
-from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, has_half_pair, show
+from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, dump, has_half_pair, show
 
 DATA = (layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK)
 DERIVED = (layout.INDEX, layout.OUTCOME_BY_TIME, layout.OUTCOME_BYTES, layout.QUEUE, layout.PART)

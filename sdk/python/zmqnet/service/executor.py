@@ -31,7 +31,7 @@ from .metrics import Counters
 from .schema import Misfit
 from .state import Call, StateClass
 from .store import Store
-from .transaction import NotYet, dump
+from .transaction import NotYet
 from .values import HALF_PAIR, Json, Mismatch, Scope, UnknownField, has_half_pair, is_unicode, show
 
 MALFORMED = 400
@@ -460,7 +460,7 @@ def decode_args(signature: Signature, message: Json) -> dict[str, object]:
     if optional := message.get("optional"):
         scope.ignorable = frozenset(name for name in optional if type(name) is str)
     try:
-        args: dict[str, object] = signature.args.decode(message.get("args", {}), scope)
+        args: dict[str, object] = signature.args.plan.read(to_json(message.get("args", {})), scope)
     except Mismatch as mismatch:
         code = NOT_YET if isinstance(mismatch, UnknownField) else MALFORMED
         raise Refused(code, mismatch.at(signature.name)) from None
@@ -471,7 +471,7 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
     try:
         result = signature.function(call.state, **args)
         try:
-            reply = dump(signature.result.encode(result, call))
+            reply = signature.result.plan.write(result, call)
         except Mismatch as mismatch:
             raise mismatch.at("the result")
         if call.is_writable:

@@ -28,7 +28,7 @@ from .host import OPENING_POLL_SECONDS, Host
 from .idempotency import check_key
 from .methods import Method, P, QueryMethod, R, S
 from .replica import Hosted, Leadership
-from .values import Mismatch, Scope, from_text
+from .values import Mismatch, Scope
 
 PAUSE_SECONDS = 0.05  # between two tries
 JOB_RETRY_SECONDS = 1.0
@@ -120,7 +120,7 @@ class Call:
 
     def value_of(self, result: Result) -> typing.Any:
         try:
-            return self.signature.result.decode(from_text(result.reply), Scope())
+            return self.signature.result.plan.read(result.reply, Scope())
         except Mismatch as mismatch:
             text = f"{self.signature.title} has run, but this release cannot read its result"
             raise ReplyLost(f"{text}: {mismatch.at('it')}", lib.EREPLY, result) from None

@@ -8,6 +8,7 @@ import datetime
 import decimal
 import typing
 
+from .. import _native as lib
 from .values import HALF_PAIR, TEXT_KINDS, Json, Mismatch, show
 
 SCHEMA = b"s"
@@ -23,17 +24,14 @@ QUEUE = b"q"
 LAST_SERIAL = b"n"
 PART = b"p"  # of a long line, during an import
 
-# The first byte of each part of a key.
-NULL, FALSE, TRUE = b"\x01", b"\x02", b"\x03"
-NEGATIVE, ZERO, POSITIVE = b"\x04", b"\x05", b"\x06"
-BYTES, STRING, INSTANT, LOCAL_TIME = b"\x07", b"\x08", b"\x09", b"\x0a"
+# The first byte of an ascending part that is a time. src/records/key_part.h describes the parts.
+INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])
 
-EXPONENT_BIAS = 0x8000
-INFINITE = b"\xff\xff\x00"
 INVERSION = bytes(range(255, -1, -1))
 MICROSECOND = datetime.timedelta(microseconds=1)
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 
+KINDS = {type(None): lib.KEY_NULL, int: lib.KEY_NUMBER, bytes: lib.KEY_BYTES, str: lib.KEY_STRING}
 # The kinds of values whose JSON strings do not sort as the values do.
 ORDERS: dict[str, typing.Callable[[str], object]] = {
     "number": float,  # "Infinity"
@@ -66,62 +64,32 @@ def encode_part(json: Json, order: str = "", is_descending: bool = False) -> byt
     """Encodes one part of a key, so that the bytes sort as the values do. No encoding is a prefix
     of another one, so parts can be concatenated, and inverting a part reverses its order."""
     value = ORDERS[order](json) if order and type(json) is str else json
-    encoder = ENCODERS.get(type(value))
-    if not encoder:
-        raise Mismatch(f"is {show(value)}, which has no sort order")
-    return encoder(value).translate(INVERSION) if is_descending else encoder(value)
-
-
-def encode_bytes(data: bytes) -> bytes:
-    return data.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01") + b"\x00"
-
-
-def encode_string(text: str) -> bytes:
+    kind = KINDS.get(type(value))
+    if kind is None:
+        kind, value = kind_and_data(value)
     try:
-        return STRING + encode_bytes(text.encode())
+        return lib.key_part(kind, value, is_descending)
     except UnicodeEncodeError:
         raise Mismatch(HALF_PAIR) from None
+    except OverflowError:
+        raise Mismatch("is too large or too small a number for a key") from None
 
 
-def encode_digits(is_negative: bool, digits: str, exponent: int) -> bytes:
-    """The number is 0.DIGITS times 10 ** exponent. All types of numbers share this encoding."""
-    if abs(exponent) >= EXPONENT_BIAS - 1:
-        raise Mismatch("is too large or too small a number for a key")
-    magnitude = (exponent + EXPONENT_BIAS).to_bytes(2, "big") + digits.rstrip("0").encode() + b"\0"
-    return NEGATIVE + magnitude.translate(INVERSION) if is_negative else POSITIVE + magnitude
-
-
-def encode_integer(number: int) -> bytes:
-    digits = str(abs(number))
-    return encode_digits(number < 0, digits, len(digits)) if number else ZERO
-
-
-def encode_decimal(number: decimal.Decimal) -> bytes:
-    if number.is_nan():
-        raise Mismatch("is NaN, which has no sort order")
-    if number.is_infinite():
-        return NEGATIVE + INFINITE.translate(INVERSION) if number < 0 else POSITIVE + INFINITE
-    if not number:
-        return ZERO
-    digits = "".join(map(str, number.as_tuple().digits))
-    return encode_digits(number.is_signed(), digits, number.adjusted() + 1)
-
-
-def encode_time(time: datetime.datetime) -> bytes:
+def kind_and_data(value: typing.Any) -> tuple[int, object]:
+    """For the values that are not the data of their own part."""
+    cls = type(value)
+    if cls is bool:
+        return lib.KEY_TRUE if value else lib.KEY_FALSE, b""
+    if cls in (float, decimal.Decimal):
+        number = decimal.Decimal(repr(value)) if cls is float else value
+        if number.is_nan():
+            raise Mismatch("is NaN, which has no sort order")
+        return lib.KEY_NUMBER, number
+    if cls is datetime.timedelta:
+        return lib.KEY_NUMBER, value // MICROSECOND
+    if cls not in (datetime.datetime, datetime.time):
+        raise Mismatch(f"is {show(value)}, which has no sort order")
+    time = datetime.datetime.combine(EPOCH, value) if cls is datetime.time else value
     if time.tzinfo:
-        return INSTANT + encode_integer((time - EPOCH) // MICROSECOND)
-    return LOCAL_TIME + encode_integer((time - EPOCH.replace(tzinfo=None)) // MICROSECOND)
-
-
-ENCODERS: dict[type, typing.Callable[[typing.Any], bytes]] = {
-    type(None): lambda _: NULL,
-    bool: lambda flag: TRUE if flag else FALSE,
-    int: encode_integer,
-    float: lambda number: encode_decimal(decimal.Decimal(repr(number))),
-    decimal.Decimal: encode_decimal,
-    bytes: lambda data: BYTES + encode_bytes(data),
-    str: encode_string,
-    datetime.datetime: encode_time,
-    datetime.time: lambda time: encode_time(datetime.datetime.combine(EPOCH, time)),
-    datetime.timedelta: lambda duration: encode_integer(duration // MICROSECOND),
-}
+        return lib.KEY_INSTANT, (time - EPOCH) // MICROSECOND
+    return lib.KEY_LOCAL_TIME, (time - EPOCH.replace(tzinfo=None)) // MICROSECOND

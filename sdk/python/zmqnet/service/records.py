@@ -9,6 +9,7 @@ import typing
 import pydantic
 from pydantic_core import from_json, to_json
 
+from .. import _native as lib
 from .values import EXACT, MISSING, NO_MATCH, PLAUSIBLE, SAME_CLASS, Branch, Codec, Extras, Json
 from .values import Mismatch, Plain, Scope, UnknownField, Violation, invalid, wrong_class
 
@@ -56,7 +57,8 @@ class Record(Codec):
         self._keys = {field.key for field in fields}
         self._is_model = issubclass(cls, pydantic.BaseModel)
         slots = (vars(base).get("__slots__") for base in cls.__mro__)
-        self._has_slots = not self._is_model and any(slots)
+        lacks_dict = cls is not dict and not cls.__dictoffset__  # as with slots and no fields
+        self._has_slots = not self._is_model and (any(slots) or lacks_dict)
         self._was_always_tagged = False
         # Most values are Plain, and need no more than a look at their class.
         self._steps = [
@@ -79,7 +81,7 @@ class Record(Codec):
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         if type(value) is not self.cls:
             raise wrong_class(value, self.name)
-        members = self._members_of(value)
+        members = self.members_of(value)
         json = {}
         try:
             for name, key, plain, field in self._steps:
@@ -112,13 +114,13 @@ class Record(Codec):
                     values[name] = field.codec.decode(item, scope)
                 else:
                     absent_n += 1
-                    self._fill(values, field, scope)
+                    self.fill(values, field, scope)
         except Mismatch as mismatch:
             raise mismatch.at(f".{name}")
         if self.removed or len(json) + absent_n != len(self._steps):
             unknown = {key: item for key, item in json.items() if key not in self._keys}
-            return self._build_with(values, unknown, scope)
-        return self._build(values)
+            return self.build_with(values, unknown, scope)
+        return self.build(values)
 
     def holds(self, value: typing.Any) -> bool:
         if type(value) is not self.cls or self.cls is not dict:
@@ -144,6 +146,15 @@ class Record(Codec):
             return SAME_CLASS
         return EXACT if self._keys.issuperset(json) else PLAUSIBLE
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        """The plan reads `removed`, and calls members_of(), fill(), build() and build_with()."""
+        fields = tuple(
+            (f.name, f.key, to_json(f.key) + b":", self.cls is dict and not f.is_required, f.codec.plan, f)
+            for f in self.fields.values()
+        )
+        is_plain = not (self._is_model or self._has_slots or issubclass(self.cls, tuple))
+        return lib.PLAN_RECORD, self.cls, is_plain, fields
+
     def _extras_to_keep(self, extras: Extras) -> dict[str, Json]:
         """An object that moves takes along only the fields that the stored schema has at its new
         place. Otherwise a later release could declare such a name with another type."""
@@ -162,7 +173,7 @@ class Record(Codec):
             kept[key] = value
         return kept
 
-    def _members_of(self, value: typing.Any) -> dict[str, object]:
+    def members_of(self, value: typing.Any) -> dict[str, object]:
         if self.cls is dict:
             return typing.cast("dict[str, object]", value)
         if self._is_model and value.model_extra:
@@ -179,20 +190,20 @@ class Record(Codec):
             if self.cls is dict or not is_transient(self.cls, name):
                 raise Mismatch(f"is not a field of {self.name}, so it would be lost", f".{name}")
 
-    def _fill(self, values: dict[str, object], field: Field, scope: Scope) -> None:
+    def fill(self, values: dict[str, object], field: Field, scope: Scope) -> None:
         if field.default is not None:
             values[field.name] = field.codec.decode(from_json(field.default), scope)
         elif field.is_required or self.cls is not dict:
             raise Mismatch("is missing")
 
-    def _build_with(
+    def build_with(
         self, values: dict[str, object], unknown: dict[str, Json], scope: Scope
     ) -> typing.Any:
-        value = self._build(values)
+        value = self.build(values)
         scope.extras[id(value)] = Extras(value, self.removed, unknown)
         return value
 
-    def _build(self, values: dict[str, object]) -> typing.Any:
+    def build(self, values: dict[str, object]) -> typing.Any:
         if self.cls is dict:
             return values
         if issubclass(self.cls, tuple):
@@ -249,25 +260,30 @@ class ArgumentRecord(Record):
                 del json[name]
         return json
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        """A plan must not be used with `scope.defaulted`."""
+        kind, cls, _, fields = super().describe_plan()
+        return kind, None if self._is_model else cls, cls is dict, fields
+
     def _check_attributes(self, members: dict[str, object]) -> None:
         if not hasattr(self.cls, "__post_init__"):  # which will set them again
             super()._check_attributes(members)
 
-    def _fill(self, values: dict[str, object], field: Field, scope: Scope) -> None:
+    def fill(self, values: dict[str, object], field: Field, scope: Scope) -> None:
         if field.is_required:
             raise Mismatch("is missing")
         if field.factory and not self._is_model and self.cls is not dict:
             values[field.name] = field.factory()
 
-    def _build_with(
+    def build_with(
         self, values: dict[str, object], unknown: dict[str, Json], scope: Scope
     ) -> typing.Any:
         for name in unknown:
             if name not in scope.ignorable:
                 raise UnknownField("does not exist in this release", f".{name}")
-        return self._build(values)
+        return self.build(values)
 
-    def _build(self, values: dict[str, object]) -> typing.Any:
+    def build(self, values: dict[str, object]) -> typing.Any:
         if self.cls is dict:
             return values
         try:

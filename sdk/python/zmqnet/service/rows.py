@@ -13,10 +13,10 @@ import typing
 from .. import _native as lib
 from . import reachable
 from .catalog import StoredIndex, split_row
-from .declarations import IndexType, TableType, member_of, observers
+from .declarations import IndexType, TableType, member_of, notice_changes, observers
 from .journal import Journal
-from .transaction import Transaction, dump, has_removed_fields
-from .values import MISSING, Json, Mismatch, from_text
+from .transaction import Transaction, has_removed_fields
+from .values import MISSING, Json, Mismatch, dump, from_text
 
 POLLED_MAX = 32  # see Rows._poll()
 BUDGET_BYTES_MIN = 4 << 20  # of rows that a command reads before it forgets any
@@ -224,6 +224,8 @@ class Rows:
     def _observe(self, row: Row) -> None:
         known = observers.get()
         assert known is not None
+        for cls in self.type.watched_classes:
+            notice_changes(cls)
         notify = functools.partial(mark_dirty, self._dirty, row.key)
         for path in self.type.watched_paths if row.value is not UNREAD else ():
             owner = functools.reduce(member_of, path, row.value)

@@ -69,12 +69,18 @@ class Scheduler:
         self._stop_at: float | None = None
         self._log_time_us = 0  # of the last dispatch
         self._sleep_min = SLEEP_SECONDS_MIN
-        executor.on_due = runner.on_end = self.wake
+        executor.on_due, runner.on_end = self._note_due, self.wake
         Thread(self._run, may_wait=True)
 
     def wake(self, seconds: float = 0) -> None:
         """Dispatches within so many seconds. Any thread may call it, and it does not block."""
         self._news.put(time.monotonic() + min(seconds, SLEEP_SECONDS_MAX))
+
+    def _note_due(self, seconds: float) -> None:
+        """Most new work is due after the next dispatch, which will find it. That dispatch cannot
+        have been sent yet, because _turn() first resets `_dispatch_at`."""
+        if time.monotonic() + min(seconds, SLEEP_SECONDS_MAX) < self._dispatch_at:
+            self.wake(seconds)
 
     def begin_stop(self) -> None:
         self._stop_at = time.monotonic() + GRACE_SECONDS * bool(self._runner.claims())

@@ -16,25 +16,11 @@ from .catalog import Catalog, StoredIndex
 from .reachable import have_one_owner
 from .records import Record
 from .store import Store
-from .values import Codec, Json, Mismatch, Scope, Union, Violation, from_text, to_text
-
-# A shorter text cannot exceed the parser's limits of 200 levels and 4,300 digits.
-ALWAYS_PARSES_BYTES = 400
+from .values import Codec, Json, Mismatch, Scope, Union, Violation, from_text
 
 
 class NotYet(Exception):
     """This release cannot serve the call yet. A retry, or another replica, will."""
-
-
-def dump(json: Json) -> bytes:
-    """Raises Mismatch for what could not be read back."""
-    text = to_text(json)
-    try:
-        if len(text) > ALWAYS_PARSES_BYTES:
-            from_json(text)
-    except ValueError as error:
-        raise Mismatch(f"cannot be written as JSON: {error}") from None
-    return text
 
 
 def has_removed_fields(codec: Codec) -> bool:
@@ -59,9 +45,9 @@ class Transaction(Scope):
 
     def decode(self, codec: Codec, text: bytes) -> typing.Any:
         """The value of a stored field, row or key. Raises Mismatch."""
-        json = from_text(text)
         if not (codec.is_from_node and foreign.SUSPECT.search(text)):
-            return codec.decode(json, self)
+            return codec.plan.read(text, self)
+        json = from_text(text)
         foreign.check_no_tags(json)
         value = codec.decode(json, self)
         # Only the type says which digits are an int, and which are a float.
@@ -82,13 +68,13 @@ class Transaction(Scope):
         reading an old record would rewrite it, or would fail because of a newer constraint."""
         violation = None
         try:
-            text = dump(codec.encode(value, self))
+            text = codec.plan.write(value, self)
         except Violation as error:
             violation, text = error, self._unchecked_text(codec, value)
         if text == old:
             return None
         if old is not None and not is_replaced and codec.has_records:
-            if text == self._unchecked_text(codec, codec.decode(from_json(old), self)):
+            if text == self._unchecked_text(codec, codec.plan.read(old, self)):
                 return None
         if violation:
             raise violation
@@ -98,7 +84,7 @@ class Transaction(Scope):
     def _unchecked_text(self, codec: Codec, value: object) -> bytes:
         self.checks_constraints = False
         try:
-            return dump(codec.encode(value, self))
+            return codec.plan.write(value, self)
         finally:
             self.checks_constraints = True
 

@@ -3,7 +3,10 @@
 
 A codec either preserves a value or refuses it with Mismatch. That is why this is not left to
 pydantic, which converts values, runs the program's validators on stored data, and drops the fields
-that it does not know."""
+that it does not know.
+
+encode() and decode() define what a codec does. To convert from or to text, use `plan`, which does
+the same in C for the common types, and calls those methods for everything else."""
 
 from __future__ import annotations
 
@@ -24,6 +27,8 @@ from time import thread_time
 import pydantic
 from pydantic_core import from_json, to_json
 
+from .. import _native as lib
+
 Json = typing.Any
 Branch = dict[str, Json]
 Type = list[Branch]  # the description of a type; see schema.py
@@ -32,6 +37,8 @@ MISSING: typing.Any = object()
 NoneType = type(None)
 NON_FINITE = ("Infinity", "-Infinity", "NaN")
 HALF_PAIR = "has half of a surrogate pair, which is not valid Unicode"
+# A shorter text cannot exceed the parser's limits of 200 levels and 4,300 digits.
+ALWAYS_PARSES_BYTES = 400
 COLLISION_SECONDS_MAX = 0.25  # of CPU time, for all sets and dicts in the arguments of a call
 INSERTION_COST_IN_HASHES = 10  # generously, so that a slow machine or a slow __eq__() is no attack
 HASH_CHUNK_ITEMS = 256
@@ -110,6 +117,17 @@ def to_text(json: Json) -> bytes:
         raise Mismatch(f"cannot be written as JSON: {error}") from None
 
 
+def dump(json: Json) -> bytes:
+    """Raises Mismatch for what could not be read back."""
+    text = to_text(json)
+    try:
+        if len(text) > ALWAYS_PARSES_BYTES:
+            from_json(text)
+    except ValueError as error:
+        raise Mismatch(f"cannot be written as JSON: {error}") from None
+    return text
+
+
 def from_text(text: bytes) -> Json:
     """As from_json(), for what another program may have written. Raises Mismatch."""
     try:
@@ -150,6 +168,22 @@ class Codec:
         """The value may share objects with `json`."""
         raise NotImplementedError
 
+    def write_in_python(self, value: typing.Any, scope: Scope) -> bytes:
+        return dump(self.encode(value, scope))
+
+    def read_in_python(self, text: bytes, scope: Scope) -> typing.Any:
+        return self.decode(from_text(text), scope)
+
+    @functools.cached_property
+    def plan(self) -> lib.Plan:
+        """Its write() and read() are fast versions of the two methods above."""
+        kind, *details = self.describe_plan()
+        return lib.Plan(kind, self, tuple(details))
+
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        """The kind and the details of the plan, which sdk/python/native/plan.c lists."""
+        return (lib.PLAN_OTHER,)
+
     def holds(self, value: object) -> bool:
         """Whether this member of a union is meant for the value."""
         return type(value) in self.classes
@@ -189,6 +223,9 @@ class Plain(Codec):
 
     decode = encode  # type: ignore[assignment]
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        return lib.PLAN_PLAIN, self.cls
+
 
 class Float(Codec):
     """Accepts an int that a float represents exactly, as type checkers do."""
@@ -210,6 +247,9 @@ class Float(Codec):
 
     def match(self, json: Json) -> int:
         return SAME_CLASS if type(json) is int or json in NON_FINITE else super().match(json)
+
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        return lib.PLAN_PLAIN, float
 
     def _exact(self, value: object, is_json: bool = False) -> float:
         if type(value) is float:
@@ -322,6 +362,11 @@ class Text(Codec):
                 pass
         raise wrong_class(json, f"a {self.name} in a string")
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        if self._cls is uuid.UUID:
+            return lib.PLAN_UUID, uuid.UUID, uuid.SafeUUID.unknown
+        return super().describe_plan()
+
 
 class Choice(Codec):
     """An enum or a Literal. `members` has the name, if any, the JSON and the value of each."""
@@ -353,6 +398,13 @@ class Choice(Codec):
         if type(json) not in self.json_classes:
             return NO_MATCH
         return EXACT if (type(json), json) in self._values else SAME_CLASS
+
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        if len(self.classes) != 1 or self.json_classes != (str,):
+            return super().describe_plan()
+        values = {json: value for (_, json), value in self._values.items()}
+        strings = {value: json for (_, value), json in self._json.items()}
+        return lib.PLAN_CHOICE, self.classes[0], values, strings
 
 
 class Flags(Codec):
@@ -509,6 +561,11 @@ class Collection(Codec):
             check_hashes(items, scope, is_dict=False)
         return items if self.classes[0] is list else self.classes[0](items)
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        if self.classes[0] is list:
+            return lib.PLAN_LIST, self._item.plan
+        return super().describe_plan()
+
 
 class Tuple(Codec):
     """A tuple of fixed length. Outside of stored values, also a NamedTuple."""
@@ -580,6 +637,11 @@ class Mapping(Codec):
         if self._factory:
             return self.classes[0](self._factory, items)
         return items if self.classes[0] is dict else self.classes[0](items)
+
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        if self.classes[0] is dict and type(self._key) is Plain and self._key.cls is str:
+            return lib.PLAN_DICT, self._item.plan
+        return super().describe_plan()
 
     def _is_plain(self, items: dict[object, object]) -> bool:
         keys = self._key.plain
@@ -657,6 +719,9 @@ class Nullable(Wrapper):
     def match(self, json: Json) -> int:
         return EXACT if json is None else self.inner.match(json)
 
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        return lib.PLAN_NULLABLE, self.inner.plan
+
 
 class Union(Codec):
     def __init__(self, members: list[Codec]) -> None:
@@ -718,16 +783,24 @@ class Checked(Wrapper):
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         json = self.inner.encode(value, scope)
-        if not self._is_argument and scope.checks_constraints:
-            self._validate(value)
+        if not self._is_argument:
+            self._check(value, scope)
         return json
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         value = self.inner.decode(json, scope)
-        return self._validate(value) if self._is_argument else value
+        return self._validate(value, scope) if self._is_argument else value
 
-    def _validate(self, value: object) -> typing.Any:
+    def describe_plan(self) -> tuple[typing.Any, ...]:
+        hooks = (None, self._validate) if self._is_argument else (self._check, None)
+        return lib.PLAN_CHECKED, self.inner.plan, *hooks
+
+    def _check(self, value: object, scope: Scope) -> None:
+        if scope.checks_constraints:
+            self._validate(value, scope)
+
+    def _validate(self, value: object, _scope: Scope) -> typing.Any:
         try:
-            return self._adapter.validate_python(value)
+            return self._adapter.validator.validate_python(value)
         except pydantic.ValidationError as error:
             raise invalid(error) from None
