@@ -4,6 +4,7 @@
 BUILD  ?= build
 # What `make install` installs and `make bench` measures: optimised across files, without the tests.
 RELEASE = build-release
+EXTENSION = sdk/python/_native.abi3.so
 prefix ?= /usr/local
 SEEDS  ?= 1000
 SEED   ?= 1
@@ -18,6 +19,9 @@ build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1
 
 # As abspath, for a path that may have spaces.
 absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
+
+# With this link, PYTHONPATH=sdk/python is enough to import the package for Python.
+link_extension = ln -sf "$(call absolute,$(BUILD))/$(EXTENSION)" sdk/python/zmqnet/
 
 .PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim soak sim-cores sim-mutants faults fuzz model analyse cov \
         platforms tidy format docs wheel npm dist deb image record install clean help bootstrap
@@ -62,6 +66,7 @@ bench:  ## zmqnet beside plain libzmq, and its log beside dragonboat, etcd and o
 	@scripts/bootstrap test bench
 	@test ! -d $(BUILD) -o -x $(BUILD)/bench/log_raft || $(MESON) setup --reconfigure $(BUILD) > /dev/null  # finds libraft
 	@$(MAKE) --no-print-directory built release
+	@$(call build_in,$(RELEASE),$(EXTENSION))
 	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
 
 far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
@@ -111,9 +116,8 @@ format:  ## format all C, Python and JavaScript, and the web pages
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --format
 
-wheel: release  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
-	@mkdir -p $(BUILD)
-	@cd sdk/python && ZMQNET_BUILD_DIR="$(CURDIR)/$(RELEASE)" python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
+wheel: bootstrap  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
+	@.venv/bin/python -m pip wheel --disable-pip-version-check --no-deps --wheel-dir $(BUILD) .
 
 npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in build/; a portable one: make platforms ONLY=npm
 	@$(MESON) configure $(RELEASE) -Dnode=true
@@ -124,7 +128,8 @@ npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in buil
 docs:  ## the documentation and the API references as a searchable site, in build/site; fails on a broken link
 	@scripts/bootstrap docs
 	@$(MAKE) --no-print-directory SETUP=-Dtests=false $(BUILD)/build.ninja
-	@$(call build_in,$(BUILD))
+	@$(call build_in,$(BUILD),all $(EXTENSION))
+	@$(link_extension)
 	@scripts/generate/docs $(BUILD)
 
 dist:  ## a tarball in build/, which passes `make test` without git and, once bootstrapped, without a network
@@ -168,6 +173,7 @@ bootstrap:
 # `make demo` may have been first, which needs nothing of the tests.
 with-tests: $(BUILD)/build.ninja
 	@test -d $(BUILD)/bench || $(MESON) configure $(BUILD) -Dtests=true
+	@$(link_extension)
 
 # -g1 keeps the functions and lines that a backtrace needs, and compiles much faster than -g. It goes into CFLAGS,
 # because Meson ignores the user's CFLAGS if -Dc_args is given.

@@ -81,7 +81,7 @@ zmqnet_exe = executable('zmqnet', cli_main,
   install: true)
 
 # A sanitized build is for tests only.
-if get_option('b_sanitize') == 'none' and not meson.is_subproject()
+if get_option('b_sanitize') == 'none' and not meson.is_subproject() and not get_option('python')
   subdir('packaging')
 endif
 
@@ -90,7 +90,7 @@ if get_option('node') or (get_option('tests') and get_option('b_sanitize') == 'n
   subdir('sdk/node')
 endif
 
-if get_option('python') or (get_option('tests') and not meson.is_subproject())
+if get_option('python') or not (meson.is_subproject() or meson.is_cross_build())
   subdir('sdk/python')
 endif
 

@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: MIT
 """Starts each system that `make bench` compares, and puts the system under load."""
 import collections
+import functools
 import json
 import os
 import pathlib
 import re
 import resource
+import shutil
 import statistics
 import subprocess
 import tempfile
 import time
 
-from support import env, ports
+from support import env, ports, python
 from support.proc import Proc, children
 from support.wait import wait_until
 
@@ -36,6 +38,15 @@ LOAD_EXTRA_SECONDS = 20  # a load above its time by this much is killed
 # The kernel provides a replica's memory at the first use. During the first 40 000 broadcasts these page
 # faults cost zmqnet up to a tenth of its speed.
 WARMUP = "1s"
+
+
+@functools.cache
+def optimised_package():
+    """Returns a PYTHONPATH for the package with the extension module of the optimised build."""
+    extension = env.ZMQNET.parent / python.EXTENSION.relative_to(env.BUILD)
+    directory = extension.with_name("package")
+    shutil.rmtree(directory, ignore_errors=True)
+    return python.with_extension(extension, directory)
 
 
 class Failed(Exception):
@@ -214,13 +225,11 @@ class Mesh:
 
     def asyncio_rate(self, seconds):
         """Broadcasts a second of a client in Python."""
-        library = env.ZMQNET.parent / "src"
         done = _run(
             [
                 *self._pins.load(),
                 "env",
-                f"LD_LIBRARY_PATH={library}",
-                f"PYTHONPATH={env.ROOT / 'sdk/python'}",
+                f"PYTHONPATH={optimised_package()}",
                 "python3",
                 "-B",
                 env.ROOT / "bench/mesh/asyncio_client.py",

@@ -62,10 +62,10 @@ hidden = {
 }
 
 # Parsing headers takes a quarter of the compile time, so a build that runs only once uses precompiled headers: a release,
-# or a subproject such as the wheel for Python. A developer's build does not, because a change of any header would then
+# a subproject, or the wheel for Python. A developer's build does not, because a change of any header would then
 # recompile every file.
 has_lto = get_option('b_lto')
-has_pch = has_lto or meson.is_subproject()
+has_pch = has_lto or meson.is_subproject() or get_option('python')
 pch = {}
 foreach name : ['library', 'cli', 'simulator']
   pch += {name: has_pch ? [meson.project_source_root() / 'packaging/pch' / name + '_pch.h'] : []}

@@ -16,7 +16,7 @@ import time
 import urllib.request
 
 from bench.services import postgresql
-from bench.systems import Failed, cpu_us, resident_bytes
+from bench.systems import Failed, cpu_us, optimised_package, resident_bytes
 
 from support import env, kv, ports
 from support.disks import SICK, file_system
@@ -93,6 +93,8 @@ NODE_ADDON = env.BUILD / "sdk/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 200_000
 SERVICE_TIMERS = 100_000
+BUSY_OPEN = 64  # open calls beside a busy web server
+JOB_SYNCS_MS = (0, 1)  # added to each sync
 JOB_QUEUES, JOB_WORKERS = ("zmqnet", "PostgreSQL"), (1, 8, 64)
 TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
 RECORDS = 1_000_000
@@ -509,6 +511,15 @@ def service(language, kind, replicas, open_, seconds, directory):
         return _result(procs, START_SECONDS + seconds)
 
 
+def service_beside_server(language, seconds, directory):
+    """Calls a second to a sole replica, whose process is also a busy web server."""
+    with _scratch(directory) as (procs, scratch):
+        path, start = _peers(scratch, NAMES[:1]), _service_starter(language, scratch)
+        procs.append(start("busy", path, scratch / NAMES[0], NAMES[0]))
+        procs.append(start("typed", path, scratch / "own", "", BUSY_OPEN, seconds))
+        return _result(procs, START_SECONDS + seconds)
+
+
 def service_snapshot(language, directory):
     with _scratch(directory) as (procs, scratch):
         start = _service_starter(language, scratch)
@@ -526,35 +537,28 @@ def service_in_python(mode, size, directory):
         return _result(procs, LARGE_SECONDS)
 
 
-def job_queue(system, workers, seconds, directory):
+def job_queue(system, workers, sync_ms, seconds, directory):
     """Jobs a second and the median duration of a job, with three servers and one client process."""
-    variables = {**_library(), "PYTHONPATH": f"{env.ROOT}/sdk/python:{env.ROOT}/examples/jobs"}
 
-    def python(*arguments):
+    def start(*arguments, **more):
+        variables = {"PYTHONPATH": f"{optimised_package()}:{env.ROOT}/examples/jobs", **more}
         procs.append(Proc([sys.executable, "-B", *arguments], extra_env=variables))
 
     def load(address):
-        python(env.ROOT / "bench/services/job_queue.py", system, address, workers, seconds)
+        start(env.ROOT / "bench/services/job_queue.py", system, address, workers, seconds)
         return _result(procs, LARGE_SECONDS)
 
     with _scratch(directory) as (procs, scratch):
+        disk = {}
+        if sync_ms:  # with a copy, because PostgreSQL runs as another user
+            preloaded = shutil.copy(_program("libslow_disk.so"), scratch)
+            disk = {"LD_PRELOAD": str(preloaded), "DISK_SYNC_US": str(1000 * sync_ms)}
         if system == "PostgreSQL":
-            with postgresql.cluster(scratch) as url:
+            with postgresql.cluster(scratch, disk) as url:
                 return {**load(url), "version": postgresql.version()}
-        path = _peers(scratch)
+        path, serve = _peers(scratch), ("-m", "zmqnet", "serve", "jobs:Jobs")
         for name in NAMES:
-            python(
-                "-m",
-                "zmqnet",
-                "serve",
-                "jobs:Jobs",
-                "-p",
-                path,
-                "-n",
-                name,
-                "--data",
-                scratch / name,
-            )
+            start(*serve, "-p", path, "-n", name, "--data", scratch / name, **disk)
         return load(path)
 
 
@@ -562,7 +566,7 @@ def _service_starter(language, scratch):
     """A function that starts the program of this language with its arguments."""
     if language == "Python":
         command = [sys.executable, "-B", SERVICES[language]]
-        variables = {**_library(), "PYTHONPATH": str(env.ROOT / "sdk/python")}
+        variables = {"PYTHONPATH": optimised_package()}
     else:  # Node.js looks for a package beside the program, and the package for the addon in itself
         package = shutil.copytree(
             env.ROOT / "sdk/node",

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * For LD_PRELOAD: a disk that writes $DISK_BYTES_PER_S, for all threads of the process together.
- * Unlike a throttled block device, it needs no root.
+ * Each of its syncs takes $DISK_SYNC_US longer. Both variables are optional. Unlike a throttled
+ * block device, it needs no root.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -13,6 +16,27 @@
 #include "os/clock.h"
 
 #define INTERPOSED __attribute__((visibility("default")))
+
+static void delay_sync(void)
+{
+    const char *delay_us = getenv("DISK_SYNC_US");
+    if (!delay_us)
+        return;
+    const struct timespec delay = zn_timespec(strtoull(delay_us, NULL, 10));
+    nanosleep(&delay, NULL);
+}
+
+INTERPOSED int fsync(int fd)
+{
+    delay_sync();
+    return (int)syscall(SYS_fsync, fd);
+}
+
+INTERPOSED int fdatasync(int fd)
+{
+    delay_sync();
+    return (int)syscall(SYS_fdatasync, fd);
+}
 
 /* With 64-bit offsets, the headers of glibc rename this to pwrite64(), as in the library. */
 INTERPOSED ssize_t pwrite(int fd, const void *data, size_t bytes, off_t offset)
@@ -28,6 +52,8 @@ INTERPOSED ssize_t pwrite(int fd, const void *data, size_t bytes, off_t offset)
     const struct timespec done = zn_timespec(busy_until_us);
     pthread_mutex_unlock(&lock);
 
+    if (fcntl(fd, F_GETFL) & O_DSYNC)
+        delay_sync();
     ssize_t written = pwritev(fd, &(struct iovec){(void *)data, bytes}, 1, offset);
     int error = errno;
     clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &done, NULL);

@@ -25,6 +25,7 @@ from bench.log.logs import (
     SERVICES,
     TRANSACTIONS_IN_FLIGHT,
 )
+from bench.log.logs import BUSY_OPEN, JOB_SYNCS_MS
 from bench.log.logs import ENTRY_SIZES, JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
 from bench.report.pages import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
@@ -486,37 +487,38 @@ def transactions(results):
 
 
 def jobs(results):
-    rows, leads = [], []
+    def both(key, workers, sync_ms):
+        having = {"workers": workers, "sync_ms": sync_ms}
+        return [_rounds(results, "jobs", key, system=system, **having) for system in JOB_QUEUES]
+
+    def compare(what, ours, theirs):
+        leads.extend(lead(f"PostgreSQL, with {what}", ratios(theirs, ours)))
+        return [spread(ours.values()), spread(theirs.values()), spread(ratios(ours, theirs), 2)]
+
+    def head(unit):
+        return [*(f"{system}: {unit} a second" for system in JOB_QUEUES), "zmqnet / PostgreSQL"]
+
+    rows, queries, leads = [], [], []
+    for sync_ms in JOB_SYNCS_MS:
+        for workers in JOB_WORKERS:
+            load = f"{workers} in flight" + (f" and {sync_ms} ms more per sync" if sync_ms else "")
+            rates = compare(f"{load}: more jobs", *both("rate", workers, sync_ms))
+            times = (spread(rounds.values(), 1) for rounds in both("median_ms", workers, sync_ms))
+            rows.append([str(sync_ms), str(workers), *rates, *times])
     for workers in JOB_WORKERS:
-        ours, theirs = (
-            _rounds(results, "jobs", "rate", system=system, workers=workers)
-            for system in JOB_QUEUES
-        )
-        times = (
-            _rounds(results, "jobs", "median_ms", system=system, workers=workers)
-            for system in JOB_QUEUES
-        )
-        rows.append(
-            [
-                str(workers),
-                spread(ours.values()),
-                spread(theirs.values()),
-                spread(ratios(ours, theirs), 2),
-                *(spread(rounds.values(), 1) for rounds in times),
-            ]
-        )
-        leads += lead(f"PostgreSQL, with {workers} in flight: more jobs", ratios(theirs, ours))
-    head = [
-        "jobs in flight",
-        *(f"{system}: jobs a second" for system in JOB_QUEUES),
-        "zmqnet / PostgreSQL",
-        *(f"{system}: median job, ms" for system in JOB_QUEUES),
-    ]
+        rates = compare(f"{workers} in flight: more queries", *both("query_rate", workers, 0))
+        queries.append([str(workers), *rates])
+    times = (f"{system}: median job, ms" for system in JOB_QUEUES)
+    tables = (
+        table(["added to each sync, ms", "jobs in flight", *head("jobs"), *times], rows)
+        + "\n"
+        + table(["queries for one row in flight", *head("queries")], queries)
+    )
     version = "".join(
         f"\nThe version of PostgreSQL is {r['version']}.\n"
         for r in results.of("jobs", system="PostgreSQL")[:1]
     )
-    return Report(table(head, rows) + ahead(leads) + version + _left_out(results))
+    return Report(tables + ahead(leads) + version + _left_out(results))
 
 
 def service(results):
@@ -560,6 +562,9 @@ def service(results):
                     "x the rate of raw appends",
                 )
             )
+        busy = _rounds(results, "beside a server", "rate", system=language)
+        route = "one replica, in the process of a busy web server"
+        rows.append([language, route, number(BUSY_OPEN), spread(busy.values()), "–", "–"])
         longest, *seconds = (
             [r[key] for r in results.of("snapshot", system=language)]
             for key in ("longest_ms", "seconds", "query_scan_s", "command_scan_s")

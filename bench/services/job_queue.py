@@ -5,9 +5,11 @@
     job_queue.py PostgreSQL URL WORKERS SECONDS
 
 Each worker submits a job, claims the most urgent job, and completes it. Those are three durable transactions.
+Afterwards, each worker reads one job after the other by its id.
 """
 import asyncio
 import contextlib
+import itertools
 import json
 import statistics
 import sys
@@ -48,6 +50,7 @@ CLAIM = """
 COMPLETE = """
     UPDATE jobs SET state = 'done', token = NULL, outcome = $3, due = now() + '7 days'
     WHERE id = $1 AND token = $2"""
+GET = "SELECT * FROM jobs WHERE id = $1"
 
 
 class ServiceQueue:
@@ -60,6 +63,9 @@ class ServiceQueue:
     async def claim_and_complete(self):
         job = await self._call(Jobs.claim, QUEUE)
         await self._call(Jobs.complete, job.id, job.token, RESULT)
+
+    async def get(self, id):
+        return (await self._call(Jobs.get, id)).id
 
     async def counts(self):
         return {state: n for state, n in (await self._call(Jobs.counts, QUEUE)).items() if n}
@@ -77,6 +83,9 @@ class SqlQueue:
     async def claim_and_complete(self):
         job = await self._connection.fetchrow(CLAIM, QUEUE)
         await self._connection.execute(COMPLETE, job["id"], job["token"], RESULT)
+
+    async def get(self, id):
+        return (await self._connection.fetchrow(GET, id))["id"]
 
     async def counts(self):
         return dict(await self._connection.fetch("SELECT state, count(*) FROM jobs GROUP BY state"))
@@ -118,6 +127,18 @@ async def run_workers(queues, seconds):
     return durations
 
 
+async def query_rate(queues, seconds):
+    begin, numbers = time.monotonic(), itertools.count()
+
+    async def work(queue):
+        while time.monotonic() < begin + seconds:
+            id = 1 + next(numbers) % BACKLOG
+            assert await queue.get(id) == id
+
+    await asyncio.gather(*map(work, queues))
+    return next(numbers) / (time.monotonic() - begin)
+
+
 async def main(system, address, workers, seconds):
     async with {"zmqnet": open_service, "PostgreSQL": open_sql}[system](
         address, int(workers)
@@ -136,9 +157,9 @@ async def main(system, address, workers, seconds):
         assert (
             counts == expected
         ), f"the queue contains {counts}, but the workers have counted {expected}"
-        print(
-            json.dumps({"rate": rate, "median_ms": 1000 * statistics.median(durations)}), flush=True
-        )
+        result = {"rate": rate, "median_ms": 1000 * statistics.median(durations)}
+        result["query_rate"] = await query_rate(queues, float(seconds) / 3)
+        print(json.dumps(result), flush=True)
 
 
 asyncio.run(main(*sys.argv[1:]))

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: MIT
 /* A service in Node.js beside a state by hand that does the same. Arguments and results are those of log_service.py. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { connect } from "node:net";
 import { Client, Replica, open, service, table } from "zmqnet";
 
 const WARMUP_SECONDS = 0.5;
 const FILL_RECORDS = 5000; // by one command
 const TIMEOUT_MS = 60000;
+const PAGE_MS = 10; // of computing, for each request to the busy web server
 
 const Shop = service({
     name: "Shop",
@@ -72,6 +76,20 @@ function raw(peers, dataDir, name) {
     return () => client.append("tea 1");
 }
 
+/* The server's own event loop also makes the requests, so that the server is never idle. */
+async function busy(peers, dataDir, name) {
+    const call = await typed(peers, dataDir, name);
+    const server = createServer((request, response) => {
+        for (const end = performance.now() + PAGE_MS; performance.now() < end; );
+        response.writeHead(204).end();
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const browser = connect(server.address().port, "127.0.0.1");
+    const browse = () => browser.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    browser.on("connect", browse).on("data", browse);
+    return call;
+}
+
 const now = () => performance.now() / 1000;
 
 async function rate(call, openCalls, seconds) {
@@ -120,7 +138,7 @@ async function snapshot(peers, dataDir, name, records) {
 const [kind, ...rest] = process.argv.slice(2);
 console.log(
     JSON.stringify(
-        await (kind === "snapshot" ? snapshot(...rest) : calls({ typed, raw }[kind], ...rest)),
+        await (kind === "snapshot" ? snapshot(...rest) : calls({ typed, raw, busy }[kind], ...rest)),
     ),
 );
 process.exit();

@@ -3,6 +3,7 @@
 
     log_service.py typed|raw PEERS DIR NAME                  a replica
     log_service.py typed|raw PEERS DIR NAME OPEN SECONDS     also makes calls, through a client of its own; NAME "": only that
+    log_service.py busy PEERS DIR NAME                       a replica of the typed service, beside a busy web server
     log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
     log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
     log_service.py timers DIR TIMERS                         the CPU time that so many pending timers take; how late a timer fires
@@ -26,6 +27,7 @@ FEW_RECORDS = 1000
 PAIRS = 1000
 IDLE_SECONDS = 10
 ALARMS = 100
+PAGE_SECONDS = 0.01  # of computing, for each request to the busy web server
 
 
 @dataclass
@@ -93,6 +95,29 @@ async def raw(peers, directory, name):
     )
     with replica, zmqnet.Client(peers, timeout=TIMEOUT_SECONDS) as client:
         yield lambda: client.append_async("tea 1")
+
+
+@contextlib.asynccontextmanager
+async def busy(peers, directory, name):
+    """The server's own event loop also makes the requests, so that the server is never idle."""
+
+    async def serve(reader, writer):
+        while await reader.readuntil(b"\r\n\r\n"):
+            end = time.monotonic() + PAGE_SECONDS
+            while time.monotonic() < end:
+                pass
+            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+    async def browse(port):
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        while True:
+            writer.write(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            await reader.readuntil(b"\r\n\r\n")
+
+    async with typed(peers, directory, name) as call:
+        server = await asyncio.start_server(serve, "127.0.0.1")
+        await browse(server.sockets[0].getsockname()[1])
+        yield call
 
 
 async def rate(call, open_, seconds):
@@ -249,4 +274,4 @@ elif sys.argv[1] == "snapshot":
 elif sys.argv[1] == "examples":
     examples(*sys.argv[2:])
 else:
-    asyncio.run(calls({"typed": typed, "raw": raw}[sys.argv[1]], *sys.argv[2:]))
+    asyncio.run(calls({"typed": typed, "raw": raw, "busy": busy}[sys.argv[1]], *sys.argv[2:]))

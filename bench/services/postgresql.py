@@ -73,8 +73,8 @@ def version():
 
 
 @contextlib.contextmanager
-def _server(data, port):
-    with Proc(_command("postgres", "-D", data, "-p", port), cwd="/") as server:
+def _server(data, port, variables):
+    with Proc(_command("postgres", "-D", data, "-p", port), cwd="/", extra_env=variables) as server:
         try:
             wait_until(
                 lambda: server.err.matching("ready to accept"),
@@ -88,8 +88,9 @@ def _server(data, port):
 
 
 @contextlib.contextmanager
-def cluster(directory):
-    """Starts a primary and two standbys in a private directory. Yields the URL of the primary."""
+def cluster(directory, variables):
+    """Starts a primary and two standbys in a private directory. Yields the URL of the primary.
+    The servers get these environment variables."""
     port, *standby_ports = ports.take(3)
     primary, password = directory / "primary", directory / "password"
     password.write_text(secrets.token_hex())
@@ -110,7 +111,7 @@ def cluster(directory):
     with open(primary / "postgresql.conf", "a", encoding="ascii") as file:
         file.write(SETTINGS)
     with contextlib.ExitStack() as servers:
-        servers.enter_context(_server(primary, port))
+        servers.enter_context(_server(primary, port, variables))
         for standby_port in standby_ports:
             standby = directory / f"standby-{standby_port}"
             _run(
@@ -122,7 +123,7 @@ def cluster(directory):
                 "--write-recovery-conf",
                 "--checkpoint=fast",
             )
-            servers.enter_context(_server(standby, standby_port))
+            servers.enter_context(_server(standby, standby_port, variables))
         query = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'"
         wait_until(
             lambda: _run("psql", "-XAtc", query, url) == "2",

@@ -7,8 +7,11 @@ if not python.found()
   subdir_done()
 endif
 python_headers = python.get_path('include')
-if not fs.exists(python_headers / 'Python.h') or python.language_version().version_compare('<3.11')
-  assert(not get_option('python'), 'the package needs Python 3.11 or later with its headers. On Debian, install python3-dev')
+has_headers = python.language_version().version_compare('>=3.11')
+has_headers = has_headers and cc.check_header('Python.h', args: ['-isystem', python_headers])
+if not has_headers
+  assert(not get_option('python'),
+    'the package needs Python 3.11 or later, with its headers. In a checkout, `scripts/bootstrap build` installs them')
   subdir_done()
 endif
 
@@ -42,5 +45,21 @@ shared_module('_native',
   gnu_symbol_visibility: 'hidden',
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'native/native.map',
   link_depends: 'native/native.map',
+  build_by_default: get_option('tests'),
   install_dir: package_dir,
   kwargs: installed)
+
+if get_option('python')
+  # _zmqnet_command.py says why the command is inside of the package.
+  executable('zmqnet', cli_main,
+    include_directories: inc,
+    link_with: cli_lib,
+    install_dir: package_dir / 'bin',
+    kwargs: installed)
+  python.install_sources('_zmqnet_command.py')
+  install_subdir('zmqnet',
+    install_dir: python.get_install_dir(),
+    install_tag: 'python-runtime',
+    exclude_directories: ['__pycache__', 'service/__pycache__', 'tools/__pycache__'],
+    exclude_files: '_native.abi3.so')  # the link that `make` leaves there
+endif

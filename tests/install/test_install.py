@@ -260,7 +260,7 @@ def test_versions_agree(installed):
     ).resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
     assert of_header in run(installed.prefix / "bin" / "zmqnet", "version")
     for path, line, dev in (
-        ("sdk/python/pyproject.toml", 'version = "{}"', ".dev0"),
+        ("pyproject.toml", 'version = "{}"', ".dev0"),
         ("sdk/node/package.json", '"version": "{}"', "-dev"),
         ("packaging/debian/changelog", "zmqnet ({})", "~dev"),
     ):

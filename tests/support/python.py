@@ -28,6 +28,17 @@ def start(mesh, program, *args, **environment):
     return mesh.spawn(sys.executable, "-c", program, *args, extra_env=ENVIRONMENT | environment)
 
 
+def with_extension(extension, directory):
+    """Returns a PYTHONPATH for the package with the extension module of another build."""
+    package = directory / "zmqnet"
+    package.mkdir(parents=True)
+    for path in (PACKAGE / "zmqnet").iterdir():
+        if path.name != extension.name:
+            (package / path.name).symlink_to(path)
+    (package / extension.name).symlink_to(extension)
+    return str(directory)
+
+
 def readme(title):
     """The program below a heading."""
     text = (PACKAGE / "README.md").read_text()

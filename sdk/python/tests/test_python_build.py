@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""sdk/python/backend.py. `make platforms` compiles the sdist, and tries the portable wheel."""
+"""pyproject.toml and sdk/python/meson.build. `make platforms` also compiles the sdist, and tries the
+portable wheel."""
 
+import os
 import subprocess
 import sys
 import tomllib
@@ -34,39 +36,37 @@ def test_the_versions_agree():
         env.ROOT,
         **python.ENVIRONMENT,
     ).split()
-    project = tomllib.loads((python.PACKAGE / "pyproject.toml").read_text())["project"]
+    project = tomllib.loads((env.ROOT / "pyproject.toml").read_text())["project"]
     assert package == project["version"] == str(Version(library))
 
 
-@pytest.fixture(name="wheel", scope="module")
-def _wheel(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("wheel")
-    return directory / run(
-        f"import backend; print(backend.build_wheel({str(directory)!r}))",
-        python.PACKAGE,
-        ZMQNET_BUILD_DIR=str(env.BUILD),
+def build_wheel(directory):
+    """With the pinned meson-python of the tests, so that no package index is needed."""
+    path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+    subprocess.run(
+        [sys.executable, "-m", "pip", "wheel", "--no-index", "--no-deps", "--no-build-isolation"]
+        + [f"--config-settings=build-dir={directory / 'build'}", "--wheel-dir", directory, env.ROOT],
+        env=env.clean({"PATH": path}),
+        check=True,
     )
+    (wheel,) = directory.glob("*.whl")
+    return wheel
 
 
-def test_a_wheel_carries_our_libraries_and_no_others(wheel, tmp_path):
-    """Regression: its copy of libcrypto replaces that of the module ssl, and its tag is false."""
-    assert "-py3-none-linux_" in wheel.name
-    zipfile.ZipFile(wheel).extractall(tmp_path)
-    assert sorted(path.name for path in tmp_path.rglob("*.so*")) == [
-        "libzmqnet-http.so.3",
-        "libzmqnet.so.3",
-    ]
-    maps = run(
-        "import zmqnet; zmqnet._library.http(); print(open('/proc/self/maps').read())", tmp_path
-    )
-    assert {line.split(maxsplit=5)[5] for line in maps.splitlines() if "libzmqnet" in line} == {
-        f"{tmp_path}/zmqnet/lib/libzmqnet{name}.so.3" for name in ("", "-http")
-    }
-
-
-@pytest.mark.limit(120)
-def test_pip_installs_all_modules_and_the_command(wheel, tmp_path):
+@pytest.mark.limit(1500)
+def test_pip_installs_all_modules_and_the_command(tmp_path):
     """Without pydantic, which only the typed layer needs."""
+    wheel = build_wheel(tmp_path)
+    assert "-abi3-linux_" in wheel.name
+    # A copy of libcrypto would replace that of the module ssl, and the tag would be false.
+    names = [name for name in zipfile.ZipFile(wheel).namelist() if ".dist-info/" not in name]
+    assert sorted(name for name in names if not name.endswith((".py", "/"))) == [
+        "zmqnet/_native.abi3.so",
+        "zmqnet/_native.pyi",
+        "zmqnet/bin/zmqnet",
+        "zmqnet/py.typed",
+    ]
+
     venv = tmp_path / "my venv"
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
     subprocess.run(
@@ -105,20 +105,3 @@ def test_pip_installs_all_modules_and_the_command(wheel, tmp_path):
         alpha = mesh.spawn("env", "-i", venv / "bin/zmqnet", "serve", "-n", "alpha")
         assert mesh.zmqnet("wait", "-t", "20s").code == 0
         assert Path(f"/proc/{alpha.pid}/exe").readlink() == installed / "zmqnet/bin/zmqnet"
-
-
-@pytest.mark.limit(120)
-def test_the_sdist_has_all_that_meson_needs(tmp_path):
-    sdist = run(f"import backend; print(backend.build_sdist({str(tmp_path)!r}))", python.PACKAGE)
-    subprocess.run(["tar", "xf", sdist], cwd=tmp_path, check=True)
-    (tmp_path / "scratch").mkdir()
-    planned = run(
-        f"""
-import backend, pathlib
-build, targets = backend._configure(pathlib.Path({str(tmp_path / 'scratch')!r}))
-backend._run("ninja", "-C", build, "-n", *targets)""",
-        tmp_path / sdist.removesuffix(".tar.gz"),
-    )
-    assert planned.count("Linking target") >= 3 and "libzmqnet-http.so" in planned, planned
-    assert "libzmqnet-test" not in planned and "src/sim/" not in planned, planned
-    assert (tmp_path / sdist.removesuffix(".tar.gz") / "_zmqnet_command.py").exists()

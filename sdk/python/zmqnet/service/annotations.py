@@ -28,7 +28,7 @@ Annotation = typing.Any
 TEXT_KINDS = {kind.cls: name for name, kind in values.TEXT_KINDS.items()}
 COLLECTIONS = (list, collections.deque, set, frozenset, tuple)
 MAPPINGS = (dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
-UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
+UNIONS = (typing.Union, types.UnionType)
 QUALIFIERS = (
     typing.Final,
     typing_extensions.Required,
