@@ -16,8 +16,10 @@
 static void skip_space(struct json_reader *reader)
 {
     while (reader->at < reader->end && (*reader->at == ' ' || *reader->at == '\n' ||
-                                        *reader->at == '\r' || *reader->at == '\t'))
+                                        *reader->at == '\r' || *reader->at == '\t')) {
         reader->at++;
+        reader->is_irregular = true;
+    }
 }
 
 /* Does not skip white space. */
@@ -93,6 +95,7 @@ static PyObject *read_number(struct json_reader *reader)
             return NULL;
     }
     bool is_integer = reader->at == digits + digits_n;
+    reader->is_irregular |= !is_integer || (is_negative && digits[0] == '0');
     if (is_integer && digits_n <= SMALL_DIGITS_MAX) {
         long long value = 0;
         for (size_t i = 0; i < digits_n; i++)
@@ -196,7 +199,8 @@ static PyObject *read_string(struct json_reader *reader)
     if (at == end)
         return NULL;
     reader->at = at + 1;
-    return has_escapes ? unescape((struct json_reader){start, at, 0})
+    reader->is_irregular |= has_escapes;
+    return has_escapes ? unescape((struct json_reader){.at = start, .end = at})
                        : PyUnicode_DecodeUTF8(start, at - start, NULL);
 }
 
@@ -222,9 +226,8 @@ PyObject *json_read_list(struct json_reader *reader, json_item_reader *read, con
 PyObject *json_read_dict(struct json_reader *reader, json_item_reader *read, const void *arg)
 {
     PyObject *dict = PyDict_New();
-    int next;
-    for (bool is_first = true; dict && (next = json_next(reader, '}', is_first));
-         is_first = false) {
+    Py_ssize_t members_n = 0;
+    for (int next; dict && (next = json_next(reader, '}', members_n == 0)); members_n++) {
         PyObject *name = next > 0 ? json_read_name(reader) : NULL;
         PyObject *item = name ? read(reader, arg) : NULL;
         if (!item || PyDict_SetItem(dict, name, item) != 0)
@@ -232,6 +235,7 @@ PyObject *json_read_dict(struct json_reader *reader, json_item_reader *read, con
         Py_XDECREF(name);
         Py_XDECREF(item);
     }
+    reader->is_irregular |= dict && PyDict_Size(dict) != members_n;
     return dict;
 }
 

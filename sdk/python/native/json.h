@@ -19,6 +19,8 @@
 struct json_reader {
     const char *at, *end;
     unsigned depth;
+    /* Writing what has been read might give another text, for example because of white space. */
+    bool is_irregular;
 };
 
 /* Skips white space. Returns whether the next character is `expected`, and consumes it if so. */

@@ -67,7 +67,7 @@ struct task {
 
 #define NAMES(X)                                                                                   \
     X(encode) X(decode) X(read_in_python) X(write_in_python) X(members_of) X(fill) X(build)       \
-    X(build_with) X(removed) X(extras) X(int) X(is_safe)
+    X(build_with) X(removed) X(extras) X(has_read_irregular) X(int) X(is_safe)
 
 static struct {
 #define DECLARE(name) PyObject *name##_;
@@ -151,6 +151,7 @@ static Py_ssize_t read_key(struct json_reader *reader, const struct plan *plan, 
         reader->at += field->label_bytes;
         return expected;
     }
+    reader->is_irregular = true;
     *key = json_read_name(reader);
     if (!*key)
         return -1;
@@ -193,6 +194,7 @@ static bool read_members(struct json_reader *reader, const struct task *task, Py
         if (!is_read)
             return false;
     }
+    reader->is_irregular |= expected != plan->fields_n;
     return next == 0;
 }
 
@@ -293,8 +295,10 @@ static PyObject *read_value(struct json_reader *reader, const void *arg)
     }
     PyObject *json = json_read(reader, NULL);
     PyObject *value = json ? scalar_of(plan, json) : NULL;
-    if (json && !value && !PyErr_Occurred())
+    if (json && !value && !PyErr_Occurred()) {
+        reader->is_irregular = true;
         value = CALL_CODEC(plan, decode, json, task->scope);
+    }
     Py_XDECREF(json);
     return value;
 }
@@ -443,11 +447,15 @@ static PyObject *plan_read(struct plan *plan, PyObject *const *args, Py_ssize_t 
     Py_ssize_t bytes;
     if (!py_has_arguments(args_n, 2) || PyBytes_AsStringAndSize(args[0], &text, &bytes) != 0)
         return NULL;
-    struct json_reader reader = {text, text + bytes, 0};
+    struct json_reader reader = {.at = text, .end = text + bytes};
     PyObject *value = read_value(&reader, &(struct task){plan, args[1]});
     if (value && !json_is_at_end(&reader))
         Py_CLEAR(value);
-    return value || !has_declined() ? value : CALL_CODEC(plan, read_in_python, args[0], args[1]);
+    if (!value)
+        return has_declined() ? CALL_CODEC(plan, read_in_python, args[0], args[1]) : NULL;
+    if (reader.is_irregular && PyObject_SetAttr(args[1], names.has_read_irregular_, Py_True) != 0)
+        Py_CLEAR(value);
+    return value;
 }
 
 static PyObject *plan_write(struct plan *plan, PyObject *const *args, Py_ssize_t args_n)

@@ -7,6 +7,7 @@ release can build and maintain every index, including those that its own class d
 from __future__ import annotations
 
 import hashlib
+import itertools
 import json
 import time
 import typing
@@ -79,18 +80,17 @@ class StoredIndex:
         self.is_unique = stored["unique"]
         self.is_built = "cursor" not in stored
         self.columns = ", ".join(".".join(part["path"]) or "the row" for part in stored["parts"])
-        self._parts = [
-            (steps_of(part["path"], row), part["order"], part["descending"])
-            for part in stored["parts"]
-        ]
+        self._steps = [steps_of(part["path"], row) for part in stored["parts"]]
+        self._orders = [part["order"] for part in stored["parts"]]
+        self._directions = [part["descending"] for part in stored["parts"]]
 
     def values_of(self, row: Json) -> list[Json]:
-        return self.values_of_parts([row] * len(self._parts))
+        return self.values_of_parts(itertools.repeat(row))
 
-    def values_of_parts(self, rows: list[Json]) -> list[Json]:
+    def values_of_parts(self, rows: typing.Iterable[Json]) -> list[Json]:
         """Takes each value from a row of its own, which needs no other fields."""
         values = []
-        for value, (steps, _, _) in zip(rows, self._parts):
+        for value, steps in zip(rows, self._steps):
             for name, default in steps:
                 value = value.get(name, default) if type(value) is dict else None
             if type(value) is dict:  # so the entry of this row could not even be deleted
@@ -103,8 +103,8 @@ class StoredIndex:
     def key_of(self, values: list[Json]) -> bytes:
         """The key of an entry is this, followed by the key of the row."""
         try:
-            pairs = zip(values, self._parts)
-            return self.prefix + b"".join([layout.encode_part(v, p[1], p[2]) for v, p in pairs])
+            parts = map(layout.encode_part, values, self._orders, self._directions)
+            return self.prefix + b"".join(parts)
         except Mismatch as mismatch:
             raise mismatch.at(f", in the index on {self.columns},")
 

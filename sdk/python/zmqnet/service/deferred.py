@@ -93,10 +93,9 @@ def find(
 ) -> Signature:
     """By name, so that a base class can name a method that the service overrides."""
     function = getattr(given, "function", None) or getattr(given, "__func__", None)
-    for base in call.definition.cls.__mro__:
-        for name, member in vars(base).items():
-            if function and name in signatures and getattr(member, "function", None) is function:
-                return signatures[name]
+    for name in call.definition.names_of.get(id(function), ()):
+        if name in signatures:
+            return signatures[name]
     shown = getattr(given, "__qualname__", None) or repr(given)
     text = f"{shown} is not a {noun} of {call.definition.name}"
     if noun == "command" and isinstance(given, TaskFunction):

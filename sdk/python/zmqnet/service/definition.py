@@ -170,6 +170,11 @@ class Definition:
         self.queries = {s.name: s for s in self.signatures.values() if not s.is_command}
         if not self.commands:
             raise TypeError(f"{self.name} has no command. Mark a method with @zmqnet.command")
+        # By the id() of a command's or a task's function, its names in the class and in its bases.
+        self.names_of: dict[int, list[str]] = {}
+        for name, member in (item for base in cls.__mro__ for item in vars(base).items()):
+            if isinstance(member, (Method, TaskFunction)):
+                self.names_of.setdefault(id(member.function), []).append(name)
         self.intervals_us = self._find_intervals(members)
         # The functions that this release can run as work, and how often each may fail.
         self.attempts: dict[work.Function, int] = {

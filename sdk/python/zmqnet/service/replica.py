@@ -22,7 +22,7 @@ from .._answers import logger
 from .._handle import Handle
 from .._inbox import Message
 from .._threads import Mailbox
-from ..log import Log, isolated
+from ..log import Log
 from ..node import Client
 from ..replica import Replica
 from ..results import Error, Refused
@@ -137,8 +137,8 @@ class ServiceLog(Log):
 
     def _callbacks(self) -> dict[str, object]:
         return {
-            "execute": isolated(self._execute),
-            "query": isolated(self._query),
+            "execute": self._execute,
+            "query": self._query,
             "on_leadership": self._lead,
             "on_event": self._on_event,
         }

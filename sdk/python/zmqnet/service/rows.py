@@ -157,6 +157,28 @@ class Rows:
                     continue
             yield key, row
 
+    def values(
+        self, index: IndexType | None, low: bytes, high: bytes, reverse: bool
+    ) -> typing.Iterator[typing.Any]:
+        """As value_of() for each Row of scan(). A query keeps no rows, so it makes a Row only to
+        name it in an error, or to count the memory of unknown fields."""
+        txn, codec, prefix = self.txn, self.type.row, self.type.prefix
+        if self._is_writable or codec.is_from_node:
+            for _, row in self.scan(index, low, high, reverse):
+                yield self.value_of(row)
+            return
+        read = codec.plan.read
+        for key, record in txn.store.scan(low, high, reverse):
+            if index:
+                key = prefix + record
+                if not (record := txn.store.get(key) or b""):
+                    continue
+            try:
+                value = UNREAD if txn.extras else read(record.partition(b"\n")[2], txn)
+            except Mismatch:
+                value = UNREAD
+            yield self.value_of(self.at(key[len(prefix) :], record)) if value is UNREAD else value
+
     def sync(self, index: IndexType | None) -> None:
         """Updates the keys of the table, or those of an index, to match the command's changes."""
         if not self._rows:

@@ -67,6 +67,10 @@ class Span:
         self._prepare()
         yield from self.rows.scan(self.index, self.low, self.high, self.reverse)
 
+    def values(self) -> typing.Iterator[typing.Any]:
+        self._prepare()
+        yield from self.rows.values(self.index, self.low, self.high, self.reverse)
+
     def after(self, cursor: str | None) -> Span:
         """A cursor comes from outside. Whatever it contains, it can only make the span smaller."""
         if cursor is None or cursor == "":
@@ -148,6 +152,9 @@ class Range(View[V], typing.Generic[K, V]):
 
     def __init__(self, span: Span) -> None:
         super().__init__(span, span.rows.value_of)
+
+    def __iter__(self) -> typing.Iterator[V]:
+        return self._span.values()
 
     def keys(self) -> View[K]:
         """The keys that these rows have in their table."""

@@ -47,9 +47,8 @@ class Transaction(Scope):
         """The value of a stored field, row or key. Raises Mismatch."""
         if not (codec.is_from_node and foreign.SUSPECT.search(text)):
             return codec.plan.read(text, self)
-        json = from_text(text)
-        foreign.check_no_tags(json)
-        value = codec.decode(json, self)
+        foreign.check_no_tags(from_text(text))
+        value = codec.plan.read(text, self)
         # Only the type says which digits are an int, and which are a float.
         foreign.check_integers(from_json(self._unchecked_text(codec, value)))
         return value
@@ -73,7 +72,7 @@ class Transaction(Scope):
             violation, text = error, self._unchecked_text(codec, value)
         if text == old:
             return None
-        if old is not None and not is_replaced and codec.has_records:
+        if old is not None and not is_replaced and self.has_read_irregular and codec.has_records:
             if text == self._unchecked_text(codec, codec.plan.read(old, self)):
                 return None
         if violation:

@@ -90,6 +90,9 @@ class Scope:
     """What the codecs share during one call."""
 
     checks_constraints = True
+    # A plan sets this if it has read a text that it might write differently. Examples are a text
+    # from an older release, and one that contains a float.
+    has_read_irregular = False
     # Decoding arguments: the sender may have chosen values that are slow to decode.
     is_untrusted = False
     collision_seconds = 0.0  # see check_hashes()
@@ -172,6 +175,7 @@ class Codec:
         return dump(self.encode(value, scope))
 
     def read_in_python(self, text: bytes, scope: Scope) -> typing.Any:
+        scope.has_read_irregular = True
         return self.decode(from_text(text), scope)
 
     @functools.cached_property
