@@ -138,7 +138,9 @@ async function snapshot(peers, dataDir, name, records) {
 const [kind, ...rest] = process.argv.slice(2);
 console.log(
     JSON.stringify(
-        await (kind === "snapshot" ? snapshot(...rest) : calls({ typed, raw, busy }[kind], ...rest)),
+        await (kind === "snapshot"
+            ? snapshot(...rest)
+            : calls({ typed, raw, busy }[kind], ...rest)),
     ),
 );
 process.exit();

@@ -117,7 +117,9 @@ def test_a_mesh_with_keys_a_log_and_http():
     loaded = set(re.findall(r" (/.*\.so.*)", pathlib.Path("/proc/self/maps").read_text()))
     is_portable = "manylinux" in importlib.metadata.distribution("zmqnet").read_text("WHEEL")
     for name in (
-        ("_native.abi3", "libjansson", "libsodium", "libmicrohttpd") if is_portable else ("_native.abi3",)
+        ("_native.abi3", "libjansson", "libsodium", "libmicrohttpd")
+        if is_portable
+        else ("_native.abi3",)
     ):
         paths = [path for path in loaded if name in path]
         assert paths and all(path.startswith(str(PACKAGE)) for path in paths), paths

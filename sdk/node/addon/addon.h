@@ -40,8 +40,8 @@
     X(txn_put, txnPut)       /* key, value */                                                      \
     X(txn_delete, txnDelete) /* key */                                                             \
     X(txn_refuse_but_commit, txnRefuseButCommit)                                                   \
-    /* keys.c */ \
-    X(key_part, keyPart) /* kind, a Buffer or a string, isDescending */ \
+    /* keys.c */                                                                                   \
+    X(key_part, keyPart) /* kind, a Buffer or a string, isDescending */                            \
     /* calls.c */                                                                                  \
     X(send, send)                  /* handle, call, options, body, peer */                         \
     X(append, append)              /* handle, call, timeout, body, logName, key, retry, log */     \

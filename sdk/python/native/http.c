@@ -3,8 +3,7 @@
 #include "native.h"
 
 struct server {
-    PyObject_HEAD
-    zmqnet_http *http;
+    PyObject_HEAD zmqnet_http *http;
 };
 
 static PyObject *server_open(struct server *server, PyObject *args)

@@ -39,8 +39,8 @@ void py_post_event(zmqnet_node *node, const struct zmqnet_event *event, void *un
     post_news(node, ITEM_EVENT, NULL, copy);
 }
 
-void py_post_delivery(zmqnet_node *node, struct zmqnet_id id, const struct zmqnet_delivery *delivery,
-                      void *number)
+void py_post_delivery(zmqnet_node *node, struct zmqnet_id id,
+                      const struct zmqnet_delivery *delivery, void *number)
 {
     size_t name_bytes = strlen(delivery->name) + 1;
     struct zmqnet_delivery *copy = malloc(sizeof *copy + name_bytes + delivery->reply_bytes);
@@ -114,7 +114,8 @@ static PyObject *convert(struct zmqnet_item *item)
         PyErr_Clear();
         value = Py_NewRef(Py_None);
     }
-    return Py_BuildValue("iiNN", (int)item->kind, item->status, PyLong_FromVoidPtr(item->arg), value);
+    return Py_BuildValue("iiNN", (int)item->kind, item->status, PyLong_FromVoidPtr(item->arg),
+                         value);
 }
 
 static bool is_followed(const struct zmqnet_item *item)

@@ -21,8 +21,7 @@
     X(drop_shard)
 
 struct log {
-    PyObject_HEAD
-    zmqnet_raft *raft; /* NULL unless the log is open */
+    PyObject_HEAD zmqnet_raft *raft; /* NULL unless the log is open */
     struct py_node *node;
 #define DECLARE(name) PyObject *name; /* may be NULL */
     CALLBACKS(DECLARE)
@@ -272,9 +271,23 @@ static void set_callbacks(struct zmqnet_raft_options *options, struct log *log, 
 
 static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"node", "callbacks", "has_digest", "data_dir", "name", "program",
-        "version", "announced_version", "replace", "restore", "restore_as_copy",
-        "restore_other_log", "clients", "leases", "stop_on_divergence", "records_bytes_max", NULL};
+    static char *names[] = {"node",
+                            "callbacks",
+                            "has_digest",
+                            "data_dir",
+                            "name",
+                            "program",
+                            "version",
+                            "announced_version",
+                            "replace",
+                            "restore",
+                            "restore_as_copy",
+                            "restore_other_log",
+                            "clients",
+                            "leases",
+                            "stop_on_divergence",
+                            "records_bytes_max",
+                            NULL};
     struct zmqnet_raft_options options = {0};
     struct py_node *node;
     PyObject *callbacks;
@@ -282,12 +295,12 @@ static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
     unsigned long long records_bytes_max;
     if (log->node)
         return PyErr_Format(PyExc_ValueError, "the log is already open");
-    if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&O!pO&O&O&IIpO&pppppK", names, py_to_node, &node, &PyDict_Type,
-            &callbacks, &has_digest, py_to_name, &options.data_dir, py_to_name, &options.name,
-            py_to_name, &options.program, &options.version, &options.announced_version, &replace,
-            py_to_name, &options.restore, &as_copy, &other_log, &clients, &leases, &stops,
-            &records_bytes_max))
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&O!pO&O&O&IIpO&pppppK", names, py_to_node,
+                                     &node, &PyDict_Type, &callbacks, &has_digest, py_to_name,
+                                     &options.data_dir, py_to_name, &options.name, py_to_name,
+                                     &options.program, &options.version, &options.announced_version,
+                                     &replace, py_to_name, &options.restore, &as_copy, &other_log,
+                                     &clients, &leases, &stops, &records_bytes_max))
         return NULL;
     options.replace = replace;
     options.restore_as_copy = as_copy;

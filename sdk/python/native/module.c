@@ -3,12 +3,13 @@
 
 /* Constants of the public headers. Their names in Python lack "ZMQNET_". */
 #define CONSTANTS(X)                                                                               \
-    X(ATTEMPTS_MAX) X(CANNOT_APPLY) X(CAUSE_LEGACY) X(CAUSE_MESH) X(CAUSE_NO_RIGHT) X(CAUSE_TOO_OLD) \
-    X(CHANNEL_MAX) X(CHANNEL_REPLICAS) X(CODE_MAYBE_DONE) X(CODE_TRY_ANOTHER) X(ENTRY_MAX) \
-    X(ITEM_LOG_LINE) X(ITEM_MESSAGE) X(ITEM_RECEIPT) X(ITEM_RESULT) X(LATER) X(LEVEL_DEBUG) \
-    X(LEVEL_ERROR) X(LEVEL_INFO) X(MESSAGE_MAX) X(NO_SNAPSHOT) X(QUEUE_MESSAGES) X(QUEUE_RESULTS) \
-    X(QUORUM_ALL) X(QUORUM_MAJORITY) X(RECORD_KEY_MAX) X(RECORD_VALUE_MAX) X(TIMEOUT_MAX_MS) \
-    X(TIMEOUT_MS)
+    X(ATTEMPTS_MAX)                                                                                \
+    X(CANNOT_APPLY) X(CAUSE_LEGACY) X(CAUSE_MESH) X(CAUSE_NO_RIGHT) X(CAUSE_TOO_OLD)               \
+        X(CHANNEL_MAX) X(CHANNEL_REPLICAS) X(CODE_MAYBE_DONE) X(CODE_TRY_ANOTHER) X(ENTRY_MAX)     \
+            X(ITEM_LOG_LINE) X(ITEM_MESSAGE) X(ITEM_RECEIPT) X(ITEM_RESULT) X(LATER)               \
+                X(LEVEL_DEBUG) X(LEVEL_ERROR) X(LEVEL_INFO) X(MESSAGE_MAX) X(NO_SNAPSHOT)          \
+                    X(QUEUE_MESSAGES) X(QUEUE_RESULTS) X(QUORUM_ALL) X(QUORUM_MAJORITY)            \
+                        X(RECORD_KEY_MAX) X(RECORD_VALUE_MAX) X(TIMEOUT_MAX_MS) X(TIMEOUT_MS)
 
 static bool add_constants(PyObject *module)
 {
@@ -83,8 +84,8 @@ PyMODINIT_FUNC PyInit__native(void)
         .m_methods = functions,
     };
     static bool (*const parts[])(PyObject *) = {
-        add_constants, py_add_threads, py_add_peers, py_add_stream, py_add_txn,
-        py_add_items,  py_add_node,    py_add_calls, py_add_log,    py_add_http, py_add_keys, py_add_plan,
+        add_constants, py_add_threads, py_add_peers, py_add_stream, py_add_txn,  py_add_items,
+        py_add_node,   py_add_calls,   py_add_log,   py_add_http,   py_add_keys, py_add_plan,
     };
     PyObject *module = PyModule_Create(&definition);
     for (size_t i = 0; module && i < sizeof parts / sizeof *parts; i++)

@@ -149,8 +149,8 @@ bool py_add_txn(PyObject *module);
  * number of its call, that of a message is its channel, and that of a status is a completion from
  * zn_node_reserve_completion(). */
 void py_post_event(zmqnet_node *node, const struct zmqnet_event *event, void *unused);
-void py_post_delivery(zmqnet_node *node, struct zmqnet_id id, const struct zmqnet_delivery *delivery,
-                      void *number);
+void py_post_delivery(zmqnet_node *node, struct zmqnet_id id,
+                      const struct zmqnet_delivery *delivery, void *number);
 int py_post_message(zmqnet_node *node, const struct zmqnet_message *message, void *channel);
 void py_post_status(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet_cause cause,
                     void *completion);
@@ -164,8 +164,7 @@ bool py_add_items(PyObject *module);
  * is true of a log. Python code must not close either while another thread is in a blocking method
  * (../zmqnet/_handle.py). */
 struct py_node {
-    PyObject_HEAD
-    zmqnet_node *node; /* NULL unless it is open */
+    PyObject_HEAD zmqnet_node *node; /* NULL unless it is open */
     /* What a reload uses: the program's function, or otherwise these paths. All may be NULL. */
     PyObject *on_reload;
     char *peers_path, *key_path;

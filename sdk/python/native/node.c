@@ -85,9 +85,11 @@ static bool keep_reload(struct py_node *self, PyObject *source, const char *key_
 
 static PyObject *node_open(struct py_node *self, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"peers",    "name",      "via",        "key",
-                            "listen",   "data_dir",  "message_max", "log_level",
-                            "stop_snapshot_ms", "has_events", "reload", "reload_key", NULL};
+    static char *names[] = {"peers",       "name",      "via",
+                            "key",         "listen",    "data_dir",
+                            "message_max", "log_level", "stop_snapshot_ms",
+                            "has_events",  "reload",    "reload_key",
+                            NULL};
     struct zmqnet_options options = {.queued = true};
     const zmqnet_peers *peers;
     const char *data_dir = NULL, *reload_key = NULL;

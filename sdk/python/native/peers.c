@@ -4,8 +4,7 @@
 #define DIAGS_MAX 32
 
 struct peers_file {
-    PyObject_HEAD
-    zmqnet_peers *peers;
+    PyObject_HEAD zmqnet_peers *peers;
 };
 
 static PyTypeObject *peers_type;

@@ -45,8 +45,7 @@ struct field {
 
 /* Only `arguments` is a reference. The other pointers lead into those nested tuples. */
 struct plan {
-    PyObject_HEAD
-    PyObject *arguments;
+    PyObject_HEAD PyObject *arguments;
     int kind;
     PyObject *codec;
     PyObject *cls;
@@ -66,8 +65,9 @@ struct task {
 };
 
 #define NAMES(X)                                                                                   \
-    X(encode) X(decode) X(read_in_python) X(write_in_python) X(members_of) X(fill) X(build)       \
-    X(build_with) X(removed) X(extras) X(has_read_irregular) X(int) X(is_safe)
+    X(encode)                                                                                      \
+    X(decode) X(read_in_python) X(write_in_python) X(members_of) X(fill) X(build) X(build_with)    \
+        X(removed) X(extras) X(has_read_irregular) X(int) X(is_safe)
 
 static struct {
 #define DECLARE(name) PyObject *name##_;
@@ -225,7 +225,8 @@ static PyObject *build(const struct task *task, PyObject *values, PyObject *unkn
         return NULL;
     if (unknown || has_removed) {
         unknown = unknown ? Py_NewRef(unknown) : PyDict_New();
-        PyObject *value = unknown ? CALL_CODEC(plan, build_with, values, unknown, task->scope) : NULL;
+        PyObject *value =
+            unknown ? CALL_CODEC(plan, build_with, values, unknown, task->scope) : NULL;
         Py_XDECREF(unknown);
         return value;
     }
@@ -369,12 +370,12 @@ static bool write_record(struct json_writer *writer, PyObject *value, const stru
     const struct plan *plan = task->plan;
     if (!has_class(value, plan->cls) || has_extras(value, task->scope))
         return write_by_codec(writer, value, task);
-    PyObject *members = !plan->is_plain_record   ? CALL_CODEC(plan, members_of, value)
+    PyObject *members = !plan->is_plain_record     ? CALL_CODEC(plan, members_of, value)
                         : PyDict_CheckExact(value) ? Py_NewRef(value)
                                                    : PyObject_GenericGetDict(value, NULL);
-    bool is_written = members && (has_only_fields(plan, members)
-                                      ? write_members(writer, members, task)
-                                      : write_by_codec(writer, value, task));
+    bool is_written =
+        members && (has_only_fields(plan, members) ? write_members(writer, members, task)
+                                                   : write_by_codec(writer, value, task));
     Py_XDECREF(members);
     return is_written;
 }
@@ -569,9 +570,9 @@ bool py_add_plan(PyObject *module)
     };
 #define INTERN(name) (names.name##_ = PyUnicode_InternFromString(#name)) &&
 #define KIND(name) PyModule_AddIntMacro(module, PLAN_##name) == 0
-    return NAMES(INTERN)
-        (new_object = PyObject_GetAttrString((PyObject *)&PyBaseObject_Type, "__new__")) &&
-        KIND(OTHER) && KIND(PLAIN) && KIND(CHOICE) && KIND(UUID) && KIND(LIST) && KIND(DICT) &&
-        KIND(NULLABLE) && KIND(CHECKED) && KIND(RECORD) &&
-        py_add_type(module, "zmqnet._native.Plan", sizeof(struct plan), slots, &plan_type);
+    return NAMES(INTERN)(new_object =
+                             PyObject_GetAttrString((PyObject *)&PyBaseObject_Type, "__new__")) &&
+           KIND(OTHER) && KIND(PLAIN) && KIND(CHOICE) && KIND(UUID) && KIND(LIST) && KIND(DICT) &&
+           KIND(NULLABLE) && KIND(CHECKED) && KIND(RECORD) &&
+           py_add_type(module, "zmqnet._native.Plan", sizeof(struct plan), slots, &plan_type);
 }

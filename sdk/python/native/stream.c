@@ -3,8 +3,7 @@
 #include "native.h"
 
 struct stream {
-    PyObject_HEAD
-    FILE *file;           /* NULL after the callback */
+    PyObject_HEAD FILE *file; /* NULL after the callback */
     pthread_mutex_t lock; /* keeps the callback from returning while another thread uses `file` */
 };
 
@@ -79,8 +78,8 @@ static PyObject *write_all(struct stream *stream, PyObject *args)
     PyThreadState *released = enter(stream);
     size_t n = (size_t)buffer.len;
     bool is_written = stream->file && fwrite(buffer.buf, 1, n, stream->file) == n;
-    PyObject *result =
-        leave(stream, released, is_written ? buffer.len : -1, EIO, "the snapshot cannot be written");
+    PyObject *result = leave(stream, released, is_written ? buffer.len : -1, EIO,
+                             "the snapshot cannot be written");
     PyBuffer_Release(&buffer);
     return result;
 }

@@ -101,8 +101,7 @@ static PyObject *abort_overdue_now(PyObject *module, PyObject *unused)
  * while a function in C holds the GIL, so this is a timer of the kernel. CPU time does not pass
  * while the process is stopped. If the kernel refuses the timer, nothing happens. */
 struct cpu_fuse {
-    PyObject_HEAD
-    time_t limit_s;
+    PyObject_HEAD time_t limit_s;
     double fresh_until_s;
     bool has_timer;
     timer_t timer;

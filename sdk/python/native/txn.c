@@ -7,13 +7,12 @@
  */
 #include "native.h"
 
-#define ENDED \
-    "the state of a service can be used only while its command or query is running, and only in " \
+#define ENDED                                                                                      \
+    "the state of a service can be used only while its command or query is running, and only in "  \
     "that thread. Return the values that you need, instead of keeping a table or `self`"
 
 struct txn {
-    PyObject_HEAD
-    zmqnet_txn *txn; /* NULL after the callback */
+    PyObject_HEAD zmqnet_txn *txn; /* NULL after the callback */
     pthread_t owner;
     bool is_on_offer; /* lend() has been called, and no thread has borrowed the transaction yet */
     bool has_refusal; /* refuse_but_commit() has been called, with this savepoint */
@@ -22,8 +21,7 @@ struct txn {
 };
 
 struct scan {
-    PyObject_HEAD
-    struct txn *txn;
+    PyObject_HEAD struct txn *txn;
     PyObject *bounds; /* contains the bytes that `range` points to */
     struct zmqnet_key_range range;
     struct zmqnet_record record;

@@ -20,7 +20,8 @@ static int to_string(PyObject *value, const char **string, bool is_strict)
         return false;
     if (!is_strict || strlen(*string) == (size_t)bytes)
         return true;
-    PyErr_Format(PyExc_ValueError, "a name or a path must not contain NUL, but it is %.200R", value);
+    PyErr_Format(PyExc_ValueError, "a name or a path must not contain NUL, but it is %.200R",
+                 value);
     return false;
 }
 

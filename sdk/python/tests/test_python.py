@@ -752,6 +752,75 @@ until(lambda: thread not in sys._current_exceptions())""",
     )
 
 
+HOLDS_THE_GIL = """
+import ctypes
+def hold_the_gil():
+    print("holds", flush=True)
+    ctypes.PyDLL(None).pause()
+"""
+
+
+def test_the_loop_of_a_service_never_takes_the_gil():
+    """A long garbage collection would otherwise stop the heartbeats, and depose the leader."""
+    with Mesh(2, run=0) as mesh:
+        program = """
+async def main():
+    async with zmqnet.open(Typed, "peers.json", sys.argv[1], data_dir=sys.argv[1]) as service:
+        if sys.argv[1] == "bravo":
+            await asyncio.Event().wait()
+        service._host.running.replica.status_async()  # the loop answers while Python is stopped
+        hold_the_gil()
+asyncio.run(main())"""
+        alpha, bravo = (
+            python.start(mesh, PREAMBLE + REMEMBERS + HOLDS_THE_GIL + program, name)
+            for name in mesh.names
+        )
+        wait_until(lambda: alpha.out.matching("holds"), 60, "alpha holds the GIL")
+        bravo.kill()
+        passes(
+            mesh,
+            """
+with replica("bravo") as bravo:
+    until(lambda: bravo.status().peers["alpha"].state == "up")
+    assert type(raised(bravo.ask, "alpha", "a step", channel=254, timeout=0.2)) is not zmqnet.Refused
+    assert client.reload("alpha").name == "alpha"
+    until(lambda: client.status("alpha").peers["bravo"].state == "up")""",
+        )
+
+
+def test_the_loop_reports_events_and_progress_without_the_gil():
+    with Mesh(2, run=0) as mesh:
+        program = """
+async def main():
+    async with replica(on_event=print) as alpha:
+        alpha.handler(lambda message: None)
+        alpha.send_async("", progress=print)
+        hold_the_gil()
+asyncio.run(main())"""
+        alpha = python.start(mesh, PREAMBLE + HOLDS_THE_GIL + program)
+        wait_until(lambda: alpha.out.matching("holds"), 60, "alpha holds the GIL")
+        program = """
+with replica("bravo"):
+    until(lambda: client.status("alpha").peers["bravo"].state == "up")
+until(lambda: client.status("alpha").peers["bravo"].state != "up")"""
+        passes(mesh, program)
+
+
+def test_the_file_of_a_snapshot_fails_after_its_callback():
+    """The library has closed the file by then."""
+    alone(
+        """
+class Keeps(Sum):
+    def load(self, file):
+        Keeps.file = file.raw
+        super().load(file)
+for _ in range(2):
+    with replica(state=Keeps()) as alpha:
+        alpha.append("1")
+assert "only until `save` or `load` returns" in str(raised(Keeps.file.read, 1))"""
+    )
+
+
 def test_a_child_of_fork_leaves_the_thread_states_to_python():
     alone(
         REMEMBERS

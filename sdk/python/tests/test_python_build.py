@@ -45,7 +45,12 @@ def build_wheel(directory):
     path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     subprocess.run(
         [sys.executable, "-m", "pip", "wheel", "--no-index", "--no-deps", "--no-build-isolation"]
-        + [f"--config-settings=build-dir={directory / 'build'}", "--wheel-dir", directory, env.ROOT],
+        + [
+            f"--config-settings=build-dir={directory / 'build'}",
+            "--wheel-dir",
+            directory,
+            env.ROOT,
+        ],
         env=env.clean({"PATH": path}),
         check=True,
     )

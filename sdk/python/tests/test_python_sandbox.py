@@ -38,7 +38,7 @@ from zmqnet import Failed, Refused, StoredAs, Table  # noqa: E402
 from zmqnet.service import catalog, deploy, idempotency, layout  # noqa: E402
 from zmqnet.service.deadline import DeadlineExceeded, Watchdog  # noqa: E402
 from zmqnet.service.definition import Definition  # noqa: E402
-from zmqnet.service.records import Record  # noqa: E402
+from zmqnet.service.transaction import Transaction  # noqa: E402
 from zmqnet.service.store import MemoryStore  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 
@@ -1099,9 +1099,9 @@ def test_a_scan_forgets_the_rows_that_have_unknown_fields(call, monkeypatch):
 def _work(monkeypatch):
     """Counts the rows that are encoded or decoded, and the operations on the store."""
     counter = collections.Counter()
-    for cls, names in (Record, ("encode", "decode")), (
-        MemoryStore,
-        ("get", "put", "delete", "count"),
+    for cls, names in (
+        (Transaction, ("changed_text", "decode")),
+        (MemoryStore, ("get", "put", "delete", "count")),
     ):
         for name in names:
 
@@ -1132,7 +1132,8 @@ def test_a_command_that_reads_its_own_writes_takes_linear_work(work):
     sandbox = filled(1000)
     work.clear()
     do(sandbox, lambda s: [claim(s) for _ in range(1000)])
-    assert look(sandbox, lambda s: s.by_urgency.count("done")) == 1000 and work["encode"] < 10_000
+    assert look(sandbox, lambda s: s.by_urgency.count("done")) == 1000
+    assert 0 < work["changed_text"] < 10_000 and 0 < work["get"] < 10_000
 
 
 # ---- changing the class ----

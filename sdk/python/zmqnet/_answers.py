@@ -20,7 +20,9 @@ class Answer:
     """The answer to one message or query. `target` is the node for a message, and the log for a
     query. `source` is for errors, as in "the handler"."""
 
-    def __init__(self, handle: Handle, target: lib.Node | lib.Raft, token: int, source: str) -> None:
+    def __init__(
+        self, handle: Handle, target: lib.Node | lib.Raft, token: int, source: str
+    ) -> None:
         self._handle = handle
         self._target = target
         self._token = token

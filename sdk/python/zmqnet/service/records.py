@@ -149,7 +149,14 @@ class Record(Codec):
     def describe_plan(self) -> tuple[typing.Any, ...]:
         """The plan reads `removed`, and calls members_of(), fill(), build() and build_with()."""
         fields = tuple(
-            (f.name, f.key, to_json(f.key) + b":", self.cls is dict and not f.is_required, f.codec.plan, f)
+            (
+                f.name,
+                f.key,
+                to_json(f.key) + b":",
+                self.cls is dict and not f.is_required,
+                f.codec.plan,
+                f,
+            )
             for f in self.fields.values()
         )
         is_plain = not (self._is_model or self._has_slots or issubclass(self.cls, tuple))

@@ -374,7 +374,8 @@ def index(
     unique  a command that leaves two rows with equal values is refused with the code 409. Rows that
             have None in one of the fields do not count.
 
-    The class of the rows may get a __setattr__() that tells the index when a command changes a row."""
+    The class of the rows may get a __setattr__() that tells the index when a command changes a row.
+    """
     check_flags(unique=unique)
     declared: object = table
     if not isinstance(declared, dataclasses.Field):
