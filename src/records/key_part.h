@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Each value is the first byte of an ascending part. A number begins with 4, 5 or 6, by its sign. */
+/* Each value is the first byte of an ascending part. A number starts with 4, 5 or 6, by sign. */
 enum zn_key_kind {
     ZN_KEY_NULL = 1,
     ZN_KEY_FALSE = 2,

@@ -16,6 +16,7 @@
  *   read_set.c  what a blocking query has read
  *   effects.c   the encoding of writes and entries
  *   tree.c      the copy-on-write B+ tree
+ *   key_part.c  how the packages encode the keys of tables, so that they sort in the tree
  */
 #ifndef ZN_RECORDS_RECORDS_H
 #define ZN_RECORDS_RECORDS_H

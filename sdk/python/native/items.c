@@ -129,7 +129,6 @@ PyObject *py_take(zmqnet_node *node, enum zmqnet_queue queue, bool waits)
     struct zmqnet_item items[RESULTS_MAX];
     size_t max = queue == ZMQNET_QUEUE_RESULTS ? RESULTS_MAX : MESSAGES_MAX;
     int n;
-    /* A thread that waits for items releases the GIL every time, so that it cannot starve others. */
     if (waits)
         PY_BLOCKING(n = zmqnet_take(node, queue, items, max, -1));
     else

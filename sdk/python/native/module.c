@@ -1,24 +1,31 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#define CONSTANT(name) #name, ZMQNET_##name
+#define ERROR(name, value, text) {#name, value},
+
 /* Constants of the public headers. Their names in Python lack "ZMQNET_". */
-#define CONSTANTS(X)                                                                               \
-    X(ATTEMPTS_MAX)                                                                                \
-    X(CANNOT_APPLY) X(CAUSE_LEGACY) X(CAUSE_MESH) X(CAUSE_NO_RIGHT) X(CAUSE_TOO_OLD)               \
-        X(CHANNEL_MAX) X(CHANNEL_REPLICAS) X(CODE_MAYBE_DONE) X(CODE_TRY_ANOTHER) X(ENTRY_MAX)     \
-            X(ITEM_LOG_LINE) X(ITEM_MESSAGE) X(ITEM_RECEIPT) X(ITEM_RESULT) X(LATER)               \
-                X(LEVEL_DEBUG) X(LEVEL_ERROR) X(LEVEL_INFO) X(MESSAGE_MAX) X(NO_SNAPSHOT)          \
-                    X(QUEUE_MESSAGES) X(QUEUE_RESULTS) X(QUORUM_ALL) X(QUORUM_MAJORITY)            \
-                        X(RECORD_KEY_MAX) X(RECORD_VALUE_MAX) X(TIMEOUT_MAX_MS) X(TIMEOUT_MS)
+static const struct {
+    const char *name;
+    long long value;
+} constants[] = {{CONSTANT(ATTEMPTS_MAX)},     {CONSTANT(CANNOT_APPLY)},
+                 {CONSTANT(CAUSE_LEGACY)},     {CONSTANT(CAUSE_MESH)},
+                 {CONSTANT(CAUSE_NO_RIGHT)},   {CONSTANT(CAUSE_TOO_OLD)},
+                 {CONSTANT(CHANNEL_MAX)},      {CONSTANT(CHANNEL_REPLICAS)},
+                 {CONSTANT(CODE_MAYBE_DONE)},  {CONSTANT(CODE_TRY_ANOTHER)},
+                 {CONSTANT(ENTRY_MAX)},        {CONSTANT(ITEM_LOG_LINE)},
+                 {CONSTANT(ITEM_MESSAGE)},     {CONSTANT(ITEM_RECEIPT)},
+                 {CONSTANT(ITEM_RESULT)},      {CONSTANT(LATER)},
+                 {CONSTANT(LEVEL_DEBUG)},      {CONSTANT(LEVEL_ERROR)},
+                 {CONSTANT(LEVEL_INFO)},       {CONSTANT(MESSAGE_MAX)},
+                 {CONSTANT(NO_SNAPSHOT)},      {CONSTANT(QUEUE_MESSAGES)},
+                 {CONSTANT(QUEUE_RESULTS)},    {CONSTANT(QUORUM_ALL)},
+                 {CONSTANT(QUORUM_MAJORITY)},  {CONSTANT(RECORD_KEY_MAX)},
+                 {CONSTANT(RECORD_VALUE_MAX)}, {CONSTANT(TIMEOUT_MAX_MS)},
+                 {CONSTANT(TIMEOUT_MS)},       ZMQNET_ERRORS(ERROR)};
 
 static bool add_constants(PyObject *module)
 {
-#define CONSTANT(name) {#name, ZMQNET_##name},
-#define ERROR(name, value, text) {#name, value},
-    static const struct {
-        const char *name;
-        long long value;
-    } constants[] = {CONSTANTS(CONSTANT) ZMQNET_ERRORS(ERROR)};
     for (size_t i = 0; i < sizeof constants / sizeof *constants; i++) {
         PyObject *value = PyLong_FromLongLong(constants[i].value);
         int rc = PyModule_AddObjectRef(module, constants[i].name, value);

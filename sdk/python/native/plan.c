@@ -64,15 +64,39 @@ struct task {
     PyObject *scope;
 };
 
-#define NAMES(X)                                                                                   \
-    X(encode)                                                                                      \
-    X(decode) X(read_in_python) X(write_in_python) X(members_of) X(fill) X(build) X(build_with)    \
-        X(removed) X(extras) X(has_read_irregular) X(int) X(is_safe)
-
-static struct {
-#define DECLARE(name) PyObject *name##_;
-    NAMES(DECLARE)
-} names;
+/* The interned names of the attributes that this file uses. */
+enum name {
+    ENCODE,
+    DECODE,
+    READ_IN_PYTHON,
+    WRITE_IN_PYTHON,
+    MEMBERS_OF,
+    FILL,
+    BUILD,
+    BUILD_WITH,
+    REMOVED,
+    EXTRAS,
+    HAS_READ_IRREGULAR,
+    INT,
+    IS_SAFE,
+    NAMES_N,
+};
+static const char *const spellings[NAMES_N] = {
+    [ENCODE] = "encode",
+    [DECODE] = "decode",
+    [READ_IN_PYTHON] = "read_in_python",
+    [WRITE_IN_PYTHON] = "write_in_python",
+    [MEMBERS_OF] = "members_of",
+    [FILL] = "fill",
+    [BUILD] = "build",
+    [BUILD_WITH] = "build_with",
+    [REMOVED] = "removed",
+    [EXTRAS] = "extras",
+    [HAS_READ_IRREGULAR] = "has_read_irregular",
+    [INT] = "int",
+    [IS_SAFE] = "is_safe",
+};
+static PyObject *names[NAMES_N];
 
 static PyTypeObject *plan_type;
 static PyObject *new_object; /* object.__new__ */
@@ -80,7 +104,7 @@ static PyObject *to_json;    /* of pydantic, which is imported with the first pl
 
 #define CALL(function, ...) PyObject_CallFunctionObjArgs(function, __VA_ARGS__, NULL)
 #define CALL_CODEC(plan, name, ...)                                                                \
-    PyObject_CallMethodObjArgs((plan)->codec, names.name##_, __VA_ARGS__, NULL)
+    PyObject_CallMethodObjArgs((plan)->codec, names[name], __VA_ARGS__, NULL)
 #define TASK(inner) (&(struct task){inner, task->scope})
 
 static bool has_class(PyObject *value, PyObject *cls) { return (PyObject *)Py_TYPE(value) == cls; }
@@ -113,8 +137,8 @@ static PyObject *uuid_of(const struct plan *plan, PyObject *string)
     digits[digits_n] = '\0';
     PyObject *number = PyLong_FromString(digits, NULL, 16);
     PyObject *uuid = number ? CALL(new_object, plan->cls) : NULL;
-    if (uuid && (PyObject_GenericSetAttr(uuid, names.int_, number) != 0 ||
-                 PyObject_GenericSetAttr(uuid, names.is_safe_, plan->is_safe) != 0))
+    if (uuid && (PyObject_GenericSetAttr(uuid, names[INT], number) != 0 ||
+                 PyObject_GenericSetAttr(uuid, names[IS_SAFE], plan->is_safe) != 0))
         Py_CLEAR(uuid);
     Py_XDECREF(number);
     return uuid;
@@ -124,11 +148,16 @@ static bool write_uuid(struct json_writer *writer, PyObject *uuid)
 {
     char text[UUID_BYTES];
     Py_ssize_t left = 0;
-    PyObject *number = PyObject_GetAttr(uuid, names.int_);
+    PyObject *number = PyObject_GetAttr(uuid, names[INT]);
     PyObject *hex = number ? PyNumber_ToBase(number, 16) : NULL;
     const char *digits = hex ? PyUnicode_AsUTF8AndSize(hex, &left) : NULL;
-    for (size_t i = UUID_BYTES; digits && i-- > 0;)
-        text[i] = is_dash(i) ? '-' : left > 2 ? digits[--left] : '0';
+    memset(text, '0', sizeof text);
+    for (size_t i = UUID_BYTES; digits && i-- > 0;) {
+        if (is_dash(i))
+            text[i] = '-';
+        else if (left > 2)
+            text[i] = digits[--left];
+    }
     bool fits = digits && left == 2 && digits[0] == '0'; /* only "0x" is left */
     Py_XDECREF(number);
     Py_XDECREF(hex);
@@ -206,7 +235,7 @@ static PyObject *values_of(const struct task *task, PyObject *const *items)
     for (Py_ssize_t i = 0; values && i < plan->fields_n; i++) {
         const struct field *field = &plan->fields[i];
         PyObject *filled =
-            items[i] ? NULL : CALL_CODEC(plan, fill, values, field->declaration, task->scope);
+            items[i] ? NULL : CALL_CODEC(plan, FILL, values, field->declaration, task->scope);
         if (items[i] ? PyDict_SetItem(values, field->name, items[i]) != 0 : !filled)
             Py_CLEAR(values);
         Py_XDECREF(filled);
@@ -218,7 +247,7 @@ static PyObject *build(const struct task *task, PyObject *values, PyObject *unkn
 {
     const struct plan *plan = task->plan;
     /* A deploy can change this attribute, so it cannot be a part of the plan. */
-    PyObject *removed = PyObject_GetAttr(plan->codec, names.removed_);
+    PyObject *removed = PyObject_GetAttr(plan->codec, names[REMOVED]);
     int has_removed = removed ? PyObject_IsTrue(removed) : -1;
     Py_XDECREF(removed);
     if (has_removed < 0)
@@ -226,12 +255,12 @@ static PyObject *build(const struct task *task, PyObject *values, PyObject *unkn
     if (unknown || has_removed) {
         unknown = unknown ? Py_NewRef(unknown) : PyDict_New();
         PyObject *value =
-            unknown ? CALL_CODEC(plan, build_with, values, unknown, task->scope) : NULL;
+            unknown ? CALL_CODEC(plan, BUILD_WITH, values, unknown, task->scope) : NULL;
         Py_XDECREF(unknown);
         return value;
     }
     if (!plan->is_plain_record)
-        return CALL_CODEC(plan, build, values);
+        return CALL_CODEC(plan, BUILD, values);
     if (plan->cls == (PyObject *)&PyDict_Type)
         return Py_NewRef(values);
     PyObject *value = CALL(new_object, plan->cls);
@@ -298,7 +327,7 @@ static PyObject *read_value(struct json_reader *reader, const void *arg)
     PyObject *value = json ? scalar_of(plan, json) : NULL;
     if (json && !value && !PyErr_Occurred()) {
         reader->is_irregular = true;
-        value = CALL_CODEC(plan, decode, json, task->scope);
+        value = CALL_CODEC(plan, DECODE, json, task->scope);
     }
     Py_XDECREF(json);
     return value;
@@ -310,7 +339,7 @@ static json_item_writer write_value;
 
 static bool write_by_codec(struct json_writer *writer, PyObject *value, const struct task *task)
 {
-    PyObject *json = PyErr_Occurred() ? NULL : CALL_CODEC(task->plan, encode, value, task->scope);
+    PyObject *json = PyErr_Occurred() ? NULL : CALL_CODEC(task->plan, ENCODE, value, task->scope);
     bool is_written = json && json_write(writer, json, NULL);
     Py_XDECREF(json);
     return is_written;
@@ -319,7 +348,7 @@ static bool write_by_codec(struct json_writer *writer, PyObject *value, const st
 /* Whether the object was read with fields that its class lacks. Also true after an error. */
 static bool has_extras(PyObject *value, PyObject *scope)
 {
-    PyObject *extras = PyObject_GetAttr(scope, names.extras_);
+    PyObject *extras = PyObject_GetAttr(scope, names[EXTRAS]);
     if (!extras)
         return true;
     bool is_empty = PyDict_Size(extras) == 0;
@@ -365,14 +394,19 @@ static bool write_members(struct json_writer *writer, PyObject *members, const s
     return is_written && json_close(writer, '}');
 }
 
+static PyObject *members_of(const struct plan *plan, PyObject *value)
+{
+    if (!plan->is_plain_record)
+        return CALL_CODEC(plan, MEMBERS_OF, value);
+    return PyDict_CheckExact(value) ? Py_NewRef(value) : PyObject_GenericGetDict(value, NULL);
+}
+
 static bool write_record(struct json_writer *writer, PyObject *value, const struct task *task)
 {
     const struct plan *plan = task->plan;
     if (!has_class(value, plan->cls) || has_extras(value, task->scope))
         return write_by_codec(writer, value, task);
-    PyObject *members = !plan->is_plain_record     ? CALL_CODEC(plan, members_of, value)
-                        : PyDict_CheckExact(value) ? Py_NewRef(value)
-                                                   : PyObject_GenericGetDict(value, NULL);
+    PyObject *members = members_of(plan, value);
     bool is_written =
         members && (has_only_fields(plan, members) ? write_members(writer, members, task)
                                                    : write_by_codec(writer, value, task));
@@ -453,8 +487,8 @@ static PyObject *plan_read(struct plan *plan, PyObject *const *args, Py_ssize_t 
     if (value && !json_is_at_end(&reader))
         Py_CLEAR(value);
     if (!value)
-        return has_declined() ? CALL_CODEC(plan, read_in_python, args[0], args[1]) : NULL;
-    if (reader.is_irregular && PyObject_SetAttr(args[1], names.has_read_irregular_, Py_True) != 0)
+        return has_declined() ? CALL_CODEC(plan, READ_IN_PYTHON, args[0], args[1]) : NULL;
+    if (reader.is_irregular && PyObject_SetAttr(args[1], names[HAS_READ_IRREGULAR], Py_True) != 0)
         Py_CLEAR(value);
     return value;
 }
@@ -468,7 +502,7 @@ static PyObject *plan_write(struct plan *plan, PyObject *const *args, Py_ssize_t
     bool is_written = write_value(&writer, args[0], &(struct task){plan, args[1]});
     PyObject *text = is_written ? py_bytes(writer.text, writer.bytes) : NULL;
     json_writer_close(&writer);
-    return text || !has_declined() ? text : CALL_CODEC(plan, write_in_python, args[0], args[1]);
+    return text || !has_declined() ? text : CALL_CODEC(plan, WRITE_IN_PYTHON, args[0], args[1]);
 }
 
 /* ---- making a plan ---- */
@@ -568,11 +602,12 @@ bool py_add_plan(PyObject *module)
         {Py_tp_methods, methods},
         {0},
     };
-#define INTERN(name) (names.name##_ = PyUnicode_InternFromString(#name)) &&
-#define KIND(name) PyModule_AddIntMacro(module, PLAN_##name) == 0
-    return NAMES(INTERN)(new_object =
-                             PyObject_GetAttrString((PyObject *)&PyBaseObject_Type, "__new__")) &&
-           KIND(OTHER) && KIND(PLAIN) && KIND(CHOICE) && KIND(UUID) && KIND(LIST) && KIND(DICT) &&
-           KIND(NULLABLE) && KIND(CHECKED) && KIND(RECORD) &&
+    for (size_t i = 0; i < NAMES_N; i++)
+        if (!(names[i] = PyUnicode_InternFromString(spellings[i])))
+            return false;
+    new_object = PyObject_GetAttrString((PyObject *)&PyBaseObject_Type, "__new__");
+#define KIND(name) (PyModule_AddIntConstant(module, "PLAN_" #name, PLAN_##name) == 0)
+    return new_object && KIND(OTHER) && KIND(PLAIN) && KIND(CHOICE) && KIND(UUID) && KIND(LIST) &&
+           KIND(DICT) && KIND(NULLABLE) && KIND(CHECKED) && KIND(RECORD) &&
            py_add_type(module, "zmqnet._native.Plan", sizeof(struct plan), slots, &plan_type);
 }
