@@ -16,6 +16,8 @@
  *   schedule.c          which actors get a turn
  *   actor.c             log lines; which thread is running whose callbacks
  *
+ * runner.h declares the hook with which a language binding runs the callbacks in its own thread.
+ *
  * Everything belongs to the loop, unless its comment says otherwise.
  */
 #ifndef ZN_LOG_ACTOR_ACTOR_H

@@ -278,7 +278,11 @@ static int start_read(const struct incoming *in)
     uint32_t timeout_ms = request->timeout_ms;
     if (request->leader_wait_ms > 0 && zn_group_summarize(raft->group).leader == ZN_NO_SLOT)
         timeout_ms = request->leader_wait_ms;
-    int rc = zn_reads_start(raft->calls, timeout_ms, on_read, query, ZN_COMPLETION_DIRECT, charge);
+    int rc;
+    if (request->operation == ZN_LOG_QUERY)
+        rc = zn_reads_start_query(raft->calls, timeout_ms, on_read, query, charge);
+    else
+        rc = zn_reads_start(raft->calls, timeout_ms, on_read, query, ZN_COMPLETION_DIRECT, charge);
     if (rc == 0)
         return ZMQNET_LATER;
     free(query);

@@ -181,6 +181,153 @@ zmqnet_txn *zn_applier_txn(struct zn_applier *applier)
     return zn_state_machine_txn(&applier->machine);
 }
 
+/* ---- the runner ---- */
+
+struct hand_off {
+    struct zn_applier *applier;
+    void (*rest)(struct zn_applier *applier);
+    uint64_t begun_us;
+};
+
+/* Whether the run must go to the runner before it calls `execute`, `query` or `apply`. */
+static bool needs_runner(const struct zn_applier *applier)
+{
+    const struct zn_runner_hook *runner = applier->options.runner;
+    return runner && runner->run && applier->run.is_in_thread && !applier->run.is_in_runner;
+}
+
+/* In the runner's thread, which stands in for the applier's thread. */
+static void continue_in_runner(void *arg)
+{
+    const struct hand_off *hand_off = arg;
+    struct zn_applier *applier = hand_off->applier;
+    struct zn_applier_run *run = &applier->run;
+    uint64_t now_us = zn_clock_us();
+    run->waited_us = now_us - hand_off->begun_us;
+    run->slice_end_us = now_us + ZN_APPLIER_SLICE_US;
+    ZN_SOMETIMES(run->waited_us > ZN_APPLIER_SLICE_US, "a run waits a whole slice for its runner");
+
+    const void *outer_worker = zn_this_thread.worker;
+    zn_this_thread.worker = &applier->worker;
+    struct zn_callback_frame frame;
+    zn_actor_enter_callback(applier->actor, &frame);
+    hand_off->rest(applier);
+    zn_actor_leave_callback(&frame);
+    zn_this_thread.worker = outer_worker;
+}
+
+/* Lets the runner call `rest`, which must finish the run. The loop blames the wait on `callback`,
+ * so a runner that hangs has the same effects as a callback that hangs. */
+static void hand_to_runner(struct zn_applier *applier, const char *callback,
+                           void (*rest)(struct zn_applier *applier))
+{
+    const struct zn_runner_hook *runner = applier->options.runner;
+    struct hand_off hand_off = {applier, rest, zn_clock_us()};
+    (void)announce(applier, callback);
+    applier->run.is_in_runner = true;
+    runner->run(continue_in_runner, &hand_off, runner->arg);
+    applier->run.is_in_runner = false;
+}
+
+/* ---- the parts of ZN_RUN_CALLBACKS, from the last to the first; each continues the run ---- */
+
+static void run_watches(struct zn_applier *applier)
+{
+    struct zn_applier_run *run = &applier->run;
+    if (run->rc == 0 && needs_runner(applier) &&
+        zn_watches_calls_query(run->watches, applier->machine.version, zn_applier_txn(applier))) {
+        hand_to_runner(applier, "query", run_watches);
+        return;
+    }
+    for (struct zn_watch *watch = run->watches; watch && run->rc == 0;) {
+        (void)announce(applier, "query");
+        watch = zn_watches_run(applier->options.calls, watch, applied_index(applier),
+                               applier->machine.version, zn_applier_txn(applier));
+        tell_leadership(applier);
+    }
+}
+
+/* When time is short, reads and entries take turns, and watches get a run of their own. */
+static bool is_for_watches(const struct zn_applier_run *run)
+{
+    return run->were_watches_skipped && run->watches;
+}
+
+static bool skips_reads(const struct zn_applier_run *run)
+{
+    return is_for_watches(run) ||
+           (run->are_entries_first && (run->entries_n > 0 || run->plan.round));
+}
+
+/* Whether any entry of the run is for the program's `apply`. */
+static bool calls_apply(const struct zn_applier *applier)
+{
+    if (applier->machine.program.is_transactional)
+        return false;
+    for (uint32_t i = 0; i < applier->run.entries_n; i++) {
+        const struct zn_raft_command *command = applier->queue[i].command;
+        if (command && !zn_raft_is_configuration(command))
+            return true;
+    }
+    return false;
+}
+
+static void run_from_entries(struct zn_applier *applier)
+{
+    struct zn_applier_run *run = &applier->run;
+    if (is_for_watches(run)) {
+        run->were_watches_skipped = false;
+        run_watches(applier);
+        return;
+    }
+    if (needs_runner(applier) && calls_apply(applier)) {
+        hand_to_runner(applier, "apply", run_from_entries);
+        return;
+    }
+    apply_entries(applier, run->must_progress);
+    run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
+    run->were_watches_skipped = run->watches && !announce(applier, "query");
+    if (!run->were_watches_skipped)
+        run_watches(applier);
+}
+
+static void run_from_round(struct zn_applier *applier)
+{
+    struct zn_applier_run *run = &applier->run;
+    bool may_begin = announce(applier, "execute") || run->must_progress;
+    if (may_begin && needs_runner(applier)) {
+        /* The wait counts as a part of the first transaction. run_round() resets the patience. */
+        atomic_store(&applier->patience_us, run->plan.round->requests[0].abandoned_us);
+        hand_to_runner(applier, "execute", run_round);
+    } else if (may_begin) {
+        run_round(applier);
+    }
+    run->are_entries_first = run->executed_n == 0;
+}
+
+static void run_from_reads(struct zn_applier *applier)
+{
+    struct zn_applier_run *run = &applier->run;
+    while (run->reads) {
+        bool has_time = announce(applier, "query");
+        if (zn_reads_is_success(run->reads)) {
+            if (skips_reads(run) || (!has_time && !run->must_progress))
+                break;
+            if (needs_runner(applier) && zn_reads_calls_query(run->reads)) {
+                hand_to_runner(applier, "query", run_from_reads);
+                return;
+            }
+            run->must_progress = false;
+        }
+        zn_reads_complete_first(&run->reads);
+        tell_leadership(applier);
+    }
+    if (run->plan.round)
+        run_from_round(applier);
+    else
+        run_from_entries(applier);
+}
+
 static void run_callbacks(struct zn_applier *applier)
 {
     struct zn_applier_run *run = &applier->run;
@@ -194,41 +341,12 @@ static void run_callbacks(struct zn_applier *applier)
         zn_proposals_complete_first(&run->ended);
         tell_leadership(applier);
     }
-    /* When time is short, reads and entries take turns, and watches get a run of their own. */
-    bool is_for_watches = run->were_watches_skipped && run->watches;
-    bool must_progress = true;
-    bool skips_reads =
-        is_for_watches || (run->are_entries_first && (run->entries_n > 0 || run->plan.round));
-    while (run->reads) {
-        bool has_time = announce(applier, "query");
-        if (zn_reads_is_success(run->reads)) {
-            if (skips_reads || (!has_time && !must_progress))
-                break;
-            must_progress = false;
-        }
-        zn_reads_complete_first(&run->reads);
-        tell_leadership(applier);
-    }
-    if (run->plan.round) {
-        if (announce(applier, "execute") || must_progress)
-            run_round(applier);
-        run->are_entries_first = run->executed_n == 0;
-        return;
-    }
-    if (!is_for_watches) {
-        apply_entries(applier, must_progress);
-        run->are_entries_first = run->entries_n > 0 && run->applied_n == 0;
-    }
-    run->were_watches_skipped = run->watches && !is_for_watches && !announce(applier, "query");
-    if (run->were_watches_skipped)
-        return;
-    for (struct zn_watch *watch = run->watches; watch && run->rc == 0;) {
-        (void)announce(applier, "query");
-        watch = zn_watches_run(applier->options.calls, watch, applied_index(applier),
-                               applier->machine.version, zn_applier_txn(applier));
-        tell_leadership(applier);
-    }
+    run->must_progress = true;
+    run->waited_us = 0;
+    run_from_reads(applier);
 }
+
+/* ---- the other kinds of runs ---- */
 
 static void load_snapshot(struct zn_applier *applier)
 {

@@ -20,6 +20,9 @@
  * At the leader of a transactional log, a run may execute a round of transactions (round.h) where
  * it would otherwise apply entries.
  *
+ * If the log has a runner (log/actor/runner.h), the thread hands the rest of a run to the runner
+ * before it first calls `execute`, `query` or `apply`. The time slice then starts again.
+ *
  * While a callback hangs, the loop fails the overdue calls of the kind ZN_COMPLETION_DIRECT
  * (log/calls/calls.h).
  *
@@ -46,6 +49,7 @@
 #include <stdatomic.h>
 
 #include "log/actor/events.h"
+#include "log/actor/runner.h"
 #include "log/apply/capture.h"
 #include "log/apply/forker.h"
 #include "log/apply/round.h"
@@ -103,7 +107,10 @@ struct zn_run_plan {
 struct zn_applier_run {
     struct zn_run_plan plan;
     bool is_in_thread;
+    bool is_in_runner;
     uint64_t slice_end_us;
+    /* No read has succeeded in this run yet, so the next callback runs even if time is up. */
+    bool must_progress;
     /* The last run had no time left for entries, so this run skips the reads. A round counts as
      * entries. */
     bool are_entries_first;
@@ -120,6 +127,7 @@ struct zn_applier_run {
     uint32_t applied_n;    /* fewer than entries_n if rc is not 0, or time is up */
     uint32_t executed_n;   /* the number of the round's requests that were executed */
     uint64_t apply_us;     /* how long the entries, or the requests, took */
+    uint64_t waited_us;    /* how long the run waited for the runner */
     int rc;                /* the result of the state machine's function, or of `sync` */
     struct zn_fault fault; /* why loading has failed */
 };
@@ -128,6 +136,8 @@ struct zn_applier_options {
     struct zn_calls *calls;   /* these calls must have the same actor as the applier */
     struct zn_events *events; /* events for the program; NULL if another applier delivers them */
     struct zn_pool *pool;     /* provides the applier's threads; if NULL, it has its own */
+    /* May be NULL. The hook may change until the first run. */
+    const struct zn_runner_hook *runner;
     /* Both callbacks run in the loop. After zn_applier_end(), they may run in the applier's thread
      * instead. `plan` fills in a zeroed plan for the next run. `ended` is called after a run, and
      * finds the applied entries at the front of the queue. Both are NULL for an owner without a
@@ -138,7 +148,7 @@ struct zn_applier_options {
 };
 
 /* While `is_running` is set, the run, its entries and the state machine belong to the applier's
- * thread. */
+ * thread, or to the runner for which that thread waits. */
 struct zn_applier {
     struct zn_applier_options options;
     struct zn_actor *actor;

@@ -18,6 +18,7 @@ struct zn_read {
     struct zn_read *next_in_run;
     atomic_bool is_claimed; /* by the loop or by the applier, whichever calls back */
     bool is_revoked;
+    bool is_query;
     enum zn_completion_kind kind;
     uint64_t read_id;    /* 0: it began without a Raft instance, and any later id will do */
     uint64_t read_index; /* or UNCONFIRMED */
@@ -48,8 +49,8 @@ static void open_read(struct zn_task *task)
     read->read_id = calls->options.read_index(calls->options.arg);
 }
 
-int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
-                   void *arg, enum zn_completion_kind kind, struct zn_charge charge)
+static int start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
+                 void *arg, enum zn_completion_kind kind, struct zn_charge charge, bool is_query)
 {
     assert(0 < timeout_ms && timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
     struct zn_read *read = malloc(sizeof *read);
@@ -60,6 +61,7 @@ int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_read
         .calls = calls,
         .read_index = UNCONFIRMED,
         .deadline_us = zn_clock_us() + timeout_ms * ZN_MS,
+        .is_query = is_query,
         .kind = kind,
         .charge = charge,
         .callback = callback,
@@ -79,6 +81,18 @@ int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_read
     if (charge.bytes > 0)
         zn_calls_charge(calls, charge);
     return 0;
+}
+
+int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
+                   void *arg, enum zn_completion_kind kind, struct zn_charge charge)
+{
+    return start(calls, timeout_ms, callback, arg, kind, charge, false);
+}
+
+int zn_reads_start_query(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
+                         void *arg, struct zn_charge charge)
+{
+    return start(calls, timeout_ms, callback, arg, ZN_COMPLETION_DIRECT, charge, true);
 }
 
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index)
@@ -176,6 +190,11 @@ struct zn_read *zn_reads_gather(struct zn_calls *calls, uint64_t applied_index, 
 }
 
 bool zn_reads_is_success(const struct zn_read *first) { return first->status == 0; }
+
+bool zn_reads_calls_query(const struct zn_read *first)
+{
+    return first->is_query && !atomic_load(&first->is_claimed);
+}
 
 void zn_reads_complete_first(struct zn_read **chain)
 {

@@ -16,6 +16,10 @@ struct zn_read;
  * charge. */
 int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge);
+/* Like zn_reads_start() with ZN_COMPLETION_DIRECT, for a `callback` that calls the program's
+ * `query` if the read succeeds. */
+int zn_reads_start_query(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
+                         void *arg, struct zn_charge charge);
 /* Gives `read_index` to each read that has none yet, and whose id is at most `read_id`.
  * zn_calls_confirm_reads() calls it. */
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
@@ -39,5 +43,7 @@ void zn_reads_complete_first(struct zn_read **chain);
 /* Returns whether the first read of the chain may read the state. If not, its callback gets an
  * error. */
 bool zn_reads_is_success(const struct zn_read *first);
+/* Returns whether the first read of the chain, if it is a success, calls the program's `query`. */
+bool zn_reads_calls_query(const struct zn_read *first);
 
 #endif

@@ -627,6 +627,14 @@ static bool is_unchanged(const struct zn_watch *watch, uint32_t version, const z
            zn_read_set_is_current(&watch->reads, txn->tree);
 }
 
+bool zn_watches_calls_query(const struct zn_watch *chain, uint32_t version, const zmqnet_txn *txn)
+{
+    for (const struct zn_watch *watch = chain; watch; watch = watch->next_in_run)
+        if (!is_unchanged(watch, version, txn))
+            return true;
+    return false;
+}
+
 struct zn_watch *zn_watches_run(struct zn_calls *calls, struct zn_watch *watch,
                                 uint64_t applied_index, uint32_t version, zmqnet_txn *txn)
 {

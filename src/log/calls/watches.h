@@ -57,6 +57,9 @@ void zn_watches_prune(struct zn_calls *calls);
 /* Returns a chain of the watches that are due, or NULL. The applier calls it between runs, while
  * the state is fully loaded. */
 struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_index);
+/* In the applier's run: returns whether zn_watches_run() would call `query` for any watch of the
+ * chain, which may be NULL. */
+bool zn_watches_calls_query(const struct zn_watch *chain, uint32_t version, const zmqnet_txn *txn);
 /* In the applier's run: calls `query` for the first watch of the chain, and returns the next one;
  * NULL if there is none, or time is up. The state has the entries up to `applied_index`, and this
  * `version` of the program is in effect. `txn` reads the records of a transactional log, or is

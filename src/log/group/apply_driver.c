@@ -305,6 +305,7 @@ void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options 
         .calls = &group->calls,
         .events = given->events,
         .pool = given->callback_pool,
+        .runner = given->runner,
         .plan = plan_run,
         .ended = run_ended,
         .arg = group,

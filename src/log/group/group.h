@@ -16,6 +16,7 @@
 #include "base/limits.h"
 #include "log/actor/board.h"
 #include "log/actor/events.h"
+#include "log/actor/runner.h"
 #include "log/calls/calls.h"
 #include "mesh/peers/bitmap.h"
 #include "raft/raft.h"
@@ -143,6 +144,7 @@ struct zn_group_options {
     /* The threads for the program's callbacks and for file I/O. If a pool is NULL, the group has
      * its own threads. */
     struct zn_pool *callback_pool, *file_pool;
+    const struct zn_runner_hook *runner;
     /* The queue of events that the group delivers to the program. */
     struct zn_events *events;
     /* If set, the group records its timings on this board instead of its own. */

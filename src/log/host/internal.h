@@ -59,6 +59,7 @@ struct zn_log {
     struct zn_logs *logs; /* NULL until the log is added to its node */
     struct zmqnet_raft_options options;
     char *option_strings;
+    struct zn_runner_hook runner; /* shared by all groups */
     struct zn_events events;
     struct zn_shards *shards; /* NULL for a plain log */
     struct zn_records_quota records_quota;

@@ -82,6 +82,7 @@ static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *re
         .limits.replay_entries = ZN_LOG_REPLAY_ENTRIES,
         .limits.replay_bytes = ZN_LOG_REPLAY_BYTES,
         .limits.records_quota = &log->records_quota,
+        .runner = &log->runner,
         .events = &log->events,
     };
     struct zn_group *group = zn_group_new(node, &program, &options);
@@ -150,6 +151,12 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
     }
     *raft = &log->handle;
     return 0;
+}
+
+void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg)
+{
+    assert(!zn_node_runs(raft->actor->node));
+    raft->log->runner = (struct zn_runner_hook){runner, arg};
 }
 
 static bool find_voter(const struct zn_inspected_log *log, const char *name,

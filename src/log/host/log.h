@@ -15,6 +15,7 @@
 #define ZN_LOG_HOST_LOG_H
 
 #include "log/actor/board.h"
+#include "log/actor/runner.h"
 #include "log/calls/calls.h"
 #include "log/protocols/contact.h"
 
@@ -52,6 +53,10 @@ struct zn_log_server {
  * `diag`. */
 int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_options *options,
                 uint32_t shards_n, struct zn_log_server server, struct zmqnet_diag *diag);
+
+/* Gives the log and all of its shards a runner (log/actor/runner.h). Call it after
+ * zmqnet_raft_open(), and before the node runs. `arg` must stay valid until the log is closed. */
+void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg);
 
 /* Looks up the contact of the named replica in the last configuration of a log in the data
  * directory. Returns false if no log can need that replica's vote. Blocks, and changes nothing. */

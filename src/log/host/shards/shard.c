@@ -136,6 +136,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         .policy.restores_alone = !shards->bootstrap.restores_all,
         .callback_pool = &runtime->callback_pool,
         .file_pool = &runtime->file_pool,
+        .runner = &shards->log->runner,
         .timings = &shards->board,
         .heartbeats = &shards->heartbeats,
         .number = shard->shown.number,

@@ -9,14 +9,21 @@
 #include "log/actor/limits.h"
 #include "log/apply/applier.h"
 #include "log/calls/calls_driver.h"
+#include "log/calls/reads.h"
 #include "log/protocols/limits.h"
+#include "os/thread.h"
 
 #define IN_LOOP_TEST(name) TEST_WITH(name, open_in_loop, close_applier)
 #define IN_THREAD_TEST(name) TEST_WITH(name, open_in_thread, close_applier)
+#define RUNNER_TEST(name) TEST_WITH(name, open_with_runner, close_applier)
+#define TRANSACTIONAL_TEST(name) TEST_WITH(name, open_transactional, close_applier)
 #define ENTRIES_MAX 16
 
 static struct zn_applier applier;
 static struct zn_events events;
+static struct zn_runner_hook runner;
+static struct zn_records_quota quota;
+static struct zn_round round_of_test;
 static struct zn_run_plan plan;
 static struct outcome first, second;
 static uint64_t last_index;
@@ -75,6 +82,58 @@ static void on_event(const struct zmqnet_raft_event *event, void *arg)
     tell(event->text, strlen(event->text));
 }
 
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *bytes, void *arg)
+{
+    (void)txn;
+    (void)reply;
+    (void)bytes;
+    (void)arg;
+    tell(request->body, request->body_bytes);
+    return 0;
+}
+
+static void on_query_read(int status, void *arg)
+{
+    (void)arg;
+    const char *word = status == 0 ? "query" : "failed";
+    tell(word, strlen(word));
+}
+
+/* ---- the runner ---- */
+
+static bool is_runner_slow; /* it hangs like the entry "hang" before it starts the work */
+
+struct work {
+    void (*run)(void *arg);
+    void *arg;
+};
+
+static void *run_work(void *arg)
+{
+    const struct work *work = arg;
+    work->run(work->arg);
+    if (zmqnet_in_callback() || zn_actor_is_in_worker(&owner.actor))
+        tell("marked", 6);
+    return NULL;
+}
+
+/* In the story, brackets surround the callbacks that ran in the runner's thread. */
+static void run_in_other_thread(void (*run)(void *), void *run_arg, void *arg)
+{
+    (void)arg;
+    if (is_runner_slow) {
+        sem_post(&is_hanging);
+        sem_wait(&may_go_on);
+    }
+    pthread_t thread;
+    tell("[", 1);
+    struct work work = {run, run_arg};
+    if (zn_thread_start(&thread, run_work, &work))
+        zn_thread_join(thread);
+    tell("]", 1);
+}
+
 /* ---- the owner ---- */
 
 static void plan_run(void *arg, struct zn_run_plan *next)
@@ -93,9 +152,12 @@ static void run_ended(void *arg, const struct zn_applier_run *run)
         plan.may_apply = false;
 }
 
-static int open_in_thread(void **state)
+static int open_applier(void **state, bool is_transactional)
 {
     open_owner(state);
+    runner = (struct zn_runner_hook){0};
+    is_runner_slow = false;
+    quota = (struct zn_records_quota){0};
     memset(&applier, 0, sizeof applier);
     memset(&seen, 0, sizeof seen);
     first = second = (struct outcome){0};
@@ -104,12 +166,34 @@ static int open_in_thread(void **state)
     plan = (struct zn_run_plan){.is_state_whole = true, .may_apply = true, .may_answer = true};
     sem_init(&is_hanging, 0, 0);
     sem_init(&may_go_on, 0, 0);
-    owner.options.apply = apply;
+    if (is_transactional)
+        owner.options.execute = execute;
+    else
+        owner.options.apply = apply;
     owner.options.on_leadership = on_leadership;
-    const struct zn_applier_options options = {
-        .calls = &owner.calls, .events = &events, .plan = plan_run, .ended = run_ended};
+    const struct zn_applier_options options = {.calls = &owner.calls,
+                                               .events = &events,
+                                               .runner = &runner,
+                                               .plan = plan_run,
+                                               .ended = run_ended};
     zn_applier_open(&applier, &owner.actor, &options);
-    return zn_state_machine_open(&applier.machine, &owner.actor, ENTRIES_MAX, 1024, NULL);
+    return zn_state_machine_open(&applier.machine, &owner.actor, ENTRIES_MAX, 1024, &quota);
+}
+
+static int open_in_thread(void **state) { return open_applier(state, false); }
+
+static int open_with_runner(void **state)
+{
+    int rc = open_applier(state, false);
+    runner.run = run_in_other_thread;
+    return rc;
+}
+
+static int open_transactional(void **state)
+{
+    int rc = open_applier(state, true);
+    runner.run = run_in_other_thread;
+    return rc;
 }
 
 static int open_in_loop(void **state)
@@ -124,6 +208,8 @@ static int close_applier(void **state)
     sem_post(&may_go_on); /* in case the test has failed */
     zn_applier_join(&applier);
     zn_applier_close(&applier);
+    zn_round_clear(&round_of_test);
+    zn_round_shrink(&round_of_test);
     zn_events_close(&events);
     zn_state_machine_close(&applier.machine);
     sem_destroy(&is_hanging);
@@ -417,4 +503,133 @@ IN_THREAD_TEST(the_end_fails_direct_calls_at_once_and_the_others_in_the_thread)
     zn_worker_join(&applier.worker);
     assert_int_equal(second.n, 1);
     assert_int_equal(second.status, ZMQNET_EUNKNOWN);
+}
+
+/* ---- with a runner ---- */
+
+static void do_one_run(void)
+{
+    assert_false(zn_applier_turn(&applier));
+    assert_true(applier.is_running);
+    finish_run();
+}
+
+static void start_query(void)
+{
+    assert_int_equal(
+        zn_reads_start_query(&owner.calls, TIMEOUT_US / ZN_MS, on_query_read, NULL, ZN_NO_CHARGE),
+        0);
+    zn_calls_confirm_reads(&owner.calls, owner.read_id, 0);
+}
+
+/* Plans a round with a request for each letter. The callers wait for TIMEOUT_US. */
+static void plan_round(const char *letters)
+{
+    uint64_t end_us = owner.actor.now_us + TIMEOUT_US;
+    for (uint64_t i = 0; letters[i]; i++) {
+        struct zn_raft_command *command =
+            zn_raft_command_new((struct zmqnet_id){99, i + 1}, 0, &letters[i], 1);
+        assert_true(
+            zn_round_add(&round_of_test, (struct zn_round_request){command, end_us, end_us, NULL}));
+        zn_raft_command_drop(&command);
+    }
+    round_of_test.slice_us = ZN_APPLIER_SLICE_US;
+    plan.round = &round_of_test;
+    plan.may_apply = false;
+}
+
+RUNNER_TEST(the_queries_and_the_entries_of_a_run_share_one_hand_off)
+{
+    push_event("event");
+    start_query();
+    start_query();
+    commit("a b");
+    do_one_run();
+    assert_string_equal(seen.story, "event [ query query a b ]");
+}
+
+RUNNER_TEST(a_run_without_a_query_or_an_entry_for_the_program_skips_the_runner)
+{
+    applier.leader_term = 1;
+    push_event("event");
+    read_state(ZN_COMPLETION_DIRECT, &first);
+    zn_calls_confirm_reads(&owner.calls, owner.read_id, 0);
+    commit("-");
+    do_one_run();
+    assert_string_equal(seen.story, "event term=1");
+    assert_int_equal(first.n, 1);
+}
+
+RUNNER_TEST(the_loop_never_waits_for_the_runner)
+{
+    owner.options.apply_in_loop = true;
+    commit("a");
+    assert_true(zn_applier_turn(&applier));
+    assert_string_equal(seen.story, "a");
+}
+
+RUNNER_TEST(a_long_wait_for_the_runner_is_a_stuck_callback_but_uses_no_time_slice)
+{
+    is_runner_slow = true;
+    commit("a b");
+    start_hanging_run();
+    pass_time(ZN_CALLBACK_STUCK_US);
+    assert_int_equal(zn_applier_stuck_us(&applier), ZN_CALLBACK_STUCK_US);
+    assert_string_equal(applier.callback, "apply");
+    sem_post(&may_go_on);
+    finish_run();
+    assert_string_equal(seen.story, "[ a b ]");
+    assert_int_equal(zn_applier_stuck_us(&applier), 0);
+}
+
+RUNNER_TEST(the_time_slice_also_ends_a_run_in_the_runner)
+{
+    commit("hang a");
+    start_hanging_run();
+    pass_time(ZN_APPLIER_SLICE_US);
+    sem_post(&may_go_on);
+    finish_run();
+    assert_string_equal(seen.story, "[ hang ]");
+}
+
+TRANSACTIONAL_TEST(the_queries_and_the_round_of_a_run_share_one_hand_off)
+{
+    start_query();
+    plan_round("ab");
+    do_one_run();
+    assert_string_equal(seen.story, "[ query a b ]");
+}
+
+TRANSACTIONAL_TEST(the_entries_of_transactions_are_applied_without_the_runner)
+{
+    plan_round("ab");
+    do_one_run();
+    const struct zn_raft_entry entries[] = {{.term = 1, .command = round_of_test.entries[0]},
+                                            {.term = 1, .command = round_of_test.entries[1]}};
+    assert_true(zn_applier_enqueue(&applier, 1, entries, 2));
+    plan.round = NULL;
+    plan.may_apply = true;
+    do_one_run();
+    assert_int_equal(applied_index(), 2);
+    assert_string_equal(seen.story, "[ a b ]");
+}
+
+TRANSACTIONAL_TEST(a_round_that_waits_for_the_runner_is_stuck_once_its_caller_has_given_up)
+{
+    is_runner_slow = true;
+    plan_round("ab");
+    start_hanging_run();
+    pass_time(TIMEOUT_US - 1);
+    assert_int_equal(zn_applier_busy_us(&applier), TIMEOUT_US - 1);
+    assert_int_equal(zn_applier_stuck_us(&applier), 0);
+    pass_time(1);
+    assert_int_equal(zn_applier_stuck_us(&applier), TIMEOUT_US);
+    assert_string_equal(applier.callback, "execute");
+
+    /* No request has begun, so the owner may still refuse all of them. */
+    assert_int_equal(zn_round_cut(&round_of_test), 0);
+    sem_post(&may_go_on);
+    finish_run();
+    assert_string_equal(seen.story, "[ ]");
+    assert_int_equal(applier.patience_us, 0);
 }
