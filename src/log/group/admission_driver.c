@@ -26,7 +26,8 @@ static uint64_t applied_index(const struct zn_group *group, const struct zn_raft
  * in the ring until the next round begins, or until the log is applied. */
 #define INDEX_OF_ROUND (UINT64_MAX - 1)
 
-/* Precedes every refusal, because a command that has begun must not be refused any more. */
+/* Precedes every refusal of a command of the round, because a command that has begun must not be
+ * refused any more. */
 void zn_admission_driver_cut_round(struct zn_group *group)
 {
     struct zn_round_driver *driver = &group->round_driver;
@@ -151,6 +152,22 @@ void zn_admission_driver_drop_revoked(struct zn_group *group)
     }
 }
 
+static bool is_overdue(const struct zn_group *group, const struct zn_admission_item *item)
+{
+    return item->deadline_us < group->actor.now_us + ZN_CALLS_SCAN_US;
+}
+
+static bool is_round_overdue(const struct zn_group *group)
+{
+    const struct zn_round_driver *driver = &group->round_driver;
+    if (driver->state != ZN_ROUND_EXECUTING || driver->is_cut)
+        return false;
+    for (uint32_t i = 0; i < driver->round.requests_n; i++)
+        if (is_overdue(group, driver->round.requests[i].tag))
+            return true;
+    return false;
+}
+
 /* Refuses overdue commands anywhere in the queue: without a refusal, the caller could not know that
  * its command is not in the log. */
 static void refuse_overdue(struct zn_group *group)
@@ -158,13 +175,14 @@ static void refuse_overdue(struct zn_group *group)
     struct zn_admission_driver *driver = &group->admission_driver;
     if (group->actor.now_us < driver->scan_us)
         return;
-    zn_admission_driver_cut_round(group);
+    if (is_round_overdue(group))
+        zn_admission_driver_cut_round(group);
     driver->scan_us = UINT64_MAX;
     struct zn_admission_item *next = zn_admission_head(&driver->queue);
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
-        if (item->deadline_us < group->actor.now_us + ZN_CALLS_SCAN_US)
+        if (is_overdue(group, item))
             refuse(group, item, ZN_REFUSAL_FULL);
         else
             driver->scan_us = zn_earlier(driver->scan_us, item->deadline_us);
@@ -182,11 +200,24 @@ static void refuse_for_full_disks(struct zn_group *group)
         refuse(group, head, ZN_REFUSAL_NO_SPACE);
 }
 
+/* An overdue command cuts its round, even while the round waits for the log's runner. In a backlog,
+ * some command expires during every such wait, and no round would ever begin. So after a wasted
+ * round, the next round is filled as if it began this much later. Rule 4 of admission.h then
+ * refuses the commands that would expire meanwhile. */
+static uint64_t take_expected_wait_us(struct zn_round_driver *driver)
+{
+    uint64_t wait_us = zn_earlier(2 * driver->wasted_us, ZN_ADMISSION_BACKLOG_US);
+    ZN_SOMETIMES(wait_us > 0, "a round is cut while it waits for its runner");
+    driver->wasted_us = 0;
+    return wait_us;
+}
+
 void zn_admission_driver_fill_round(struct zn_group *group)
 {
     struct zn_admission_queue *queue = &group->admission_driver.queue;
     struct zn_round *round = &group->round_driver.round;
     uint32_t requests_max = zn_admission_round_size(queue, round->slice_us);
+    uint64_t start_us = group->actor.now_us + take_expected_wait_us(&group->round_driver);
     zn_admission_applied(queue, INDEX_OF_ROUND);
     struct zn_admission_item *next = zn_admission_head(queue);
     while (next && round->requests_n < requests_max) {
@@ -194,7 +225,7 @@ void zn_admission_driver_fill_round(struct zn_group *group)
         next = zn_admission_next(item);
         const struct zn_round_request request = {item->command, item->deadline_us,
                                                  item->abandoned_us, item};
-        if (zn_admission_is_too_late(queue, item, round->requests_n, group->actor.now_us))
+        if (zn_admission_is_too_late(queue, item, round->requests_n, start_us))
             refuse(group, item, ZN_REFUSAL_FULL);
         else if (!zn_round_add(round, request))
             return;

@@ -227,6 +227,9 @@ struct zn_round_driver {
     uint32_t appended_n;
     uint64_t executed_us; /* when the last round was executed; 0 once its entries are applied */
     uint64_t commit_us;   /* the last measured time from executing a round to applying it */
+    /* If the last round was cut while it waited for the log's runner, and so executed nothing: the
+     * duration of that wait. Otherwise 0. */
+    uint64_t wasted_us;
     struct zn_round round;
 };
 

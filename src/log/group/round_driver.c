@@ -37,6 +37,8 @@ struct zn_round *zn_round_driver_begin(struct zn_group *group)
     if (driver->state != ZN_ROUND_IDLE)
         return NULL;
     time_commit(group);
+    if (!zn_admission_has_waiting(queue))
+        driver->wasted_us = 0; /* the backlog is gone */
     if (!zn_admission_has_waiting(queue) || !zn_group_is_running(group) ||
         !zn_raft_takes_proposals(group->raft))
         return NULL;
@@ -80,6 +82,7 @@ void zn_round_driver_executed(struct zn_group *group, const struct zn_applier_ru
 {
     struct zn_round_driver *driver = &group->round_driver;
     assert(driver->state == ZN_ROUND_EXECUTING);
+    driver->wasted_us = driver->is_cut && run->executed_n == 0 ? run->waited_us : 0;
     zn_admission_driver_cut_round(group);
     driver->state = ZN_ROUND_APPENDING;
     if (run->executed_n > 0) {
