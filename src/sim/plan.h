@@ -57,6 +57,8 @@
     X(zones, 0, 0, 3) /* number of zones; the replicas are assigned to them in turn */             \
     X(leases, 0, 0, 1)                                                                             \
     X(apply_in_loop, 0, 0, 1)                                                                      \
+    /* If not 0, the logs have a runner, which waits up to this long and changes the thread. */    \
+    X(runner_ms, 0, 0, 10000)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
     X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
     /* The number of different keys that transactions write. */                                    \

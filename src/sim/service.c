@@ -11,6 +11,7 @@
 #include "base/units.h"
 #include "disk/driver/budget.h"
 #include "disk/files/limits.h"
+#include "log/host/log.h"
 #include "log/protocols/snapshot_policy.h"
 #include "mesh/loop/module.h"
 #include "os/thread.h"
@@ -363,6 +364,27 @@ static unsigned end_of_opened(const struct sim_host *host)
     return host->is_replica ? host->now.logs_n + sim_is_sharded() : 0;
 }
 
+struct runner_work {
+    void (*run)(void *arg);
+    void *arg;
+};
+
+static void *runner_main(void *arg)
+{
+    const struct runner_work *work = arg;
+    work->run(work->arg);
+    return NULL;
+}
+
+/* Like the runner of Node.js, whose thread may be busy with other things. */
+static void run_in_other_thread(void (*run)(void *), void *run_arg, void *arg)
+{
+    struct runner_work work = {run, run_arg};
+    (void)arg;
+    sim_sleep(sim_random_below(sim_world.plan->runner_ms * ZN_MS));
+    sim_thread_join(sim_thread_start(runner_main, &work));
+}
+
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
 {
     const struct sim_path data = sim_path_of_data(log->number);
@@ -381,7 +403,10 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
         options.create_shard = create_shard;
         options.drop_shard = drop_shard;
     }
-    return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
+    int rc = zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
+    if (rc == 0 && sim_world.plan->runner_ms > 0)
+        zn_log_set_runner(log->raft, run_in_other_thread, NULL);
+    return rc;
 }
 
 /* Except for the entries of a replicated log, the slots of all tables are allocated when a node is

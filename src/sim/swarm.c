@@ -986,6 +986,14 @@ void sim_swarm_draw_program_kind(struct sim_plan *plan)
     take_if_steps_fit(plan, &candidate);
 }
 
+void sim_swarm_draw_runner(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 1);
+    if (plan->runner_ms == 0 && plan->checks_costs == 0 && one_in(&r, 4))
+        plan->runner_ms = PICK(&r, 1, 1, 10);
+}
+
 /* ---- for the programs of users ---- */
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -22,6 +22,8 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
 /* Gives one seed in three the transactional program. Call this after sim_swarm_draw(),
  * sim_swarm_draw_scenario() or sim_swarm_vary(). */
 void sim_swarm_draw_program_kind(struct sim_plan *plan);
+/* Gives the logs of one seed in four a runner (log/actor/runner.h). Call this last. */
+void sim_swarm_draw_runner(struct sim_plan *plan);
 /* sim_swarm_draw_for_user() draws a plan for a user's program with these traits. The plan is short,
  * and contains only faults that a program can notice. */
 struct sim_traits {
