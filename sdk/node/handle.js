@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* A node of the library from open to close, and its calls as promises. */
+import { performance } from "node:perf_hooks";
+import { setImmediate } from "node:timers";
 import { addon } from "./addon.cjs";
 import { STATUS, errorOf } from "./errors.js";
 import { explain } from "./explain.js";
@@ -10,6 +12,8 @@ import { TIMEOUT_MS, Window } from "./window.js";
 /* What fits into the send queue for a peer, also on a small machine. */
 const WINDOW_CALLS = 1024;
 const WINDOW_BYTES = 16 << 20;
+/* After the logs have worked for this long, the event loop gets a turn. */
+const WORK_MS = 5; // ZN_APPLIER_SLICE_US
 const MESSAGE_MAX = 16 << 20; // ZMQNET_MESSAGE_MAX
 const NOUNS = {
     mesh: "message",
@@ -48,6 +52,7 @@ export class Handle {
     handlers = {
         completed: (number, value, status) => this.#complete(number, value, status),
         progress: (number, delivery) => this.#inFlight.get(number).onProgress?.(delivery),
+        work: () => this.#work(),
     };
     /* Each kind of call has its window, since messages and reads may wait for an append. */
     #windows = {
@@ -66,6 +71,7 @@ export class Handle {
     #holds = 1;
     #closed;
     #hasGathered = false;
+    #workedMs; // in this turn of the event loop; undefined if the logs have not worked in it
 
     constructor(peers, options) {
         this.native = addon.open(peers, options, this.handlers);
@@ -183,6 +189,23 @@ export class Handle {
             call.reject(error);
         }
         call.window.complete(call, !UNANSWERED.includes(status));
+    }
+
+    /* Runs a series of a log's callbacks, such as a round of commands. Node.js delivers up to 1000
+     * events of the addon in one turn, including those that arrive meanwhile. So without a limit, a
+     * busy log could keep timers and sockets waiting for 1000 rounds. */
+    #work() {
+        if (this.#workedMs >= WORK_MS) {
+            setImmediate(() => this.#work());
+            return;
+        }
+        if (this.#workedMs === undefined) {
+            this.#workedMs = 0;
+            setImmediate(() => (this.#workedMs = undefined));
+        }
+        const startedAt = performance.now();
+        addon.work(this.native);
+        this.#workedMs += performance.now() - startedAt;
     }
 
     close(graceMs) {

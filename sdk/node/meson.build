@@ -35,7 +35,7 @@ shared_module('zmqnet',
   objects: [zmqnet_objects, http_lib.extract_all_objects(recursive: true), text_lib.extract_all_objects(recursive: true)],
   name_prefix: '',
   name_suffix: 'node',
-  include_directories: inc,  # for mesh/wire/status_fields.h and mesh/loop/module.h
+  include_directories: inc,  # for a few internal headers, such as mesh/loop/module.h
   c_args: ['-idirafter', node_include],
   dependencies: addon_deps,
   # Node.js unloads an addon with the last worker that uses it, while a look-up of a name may still run.

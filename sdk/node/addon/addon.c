@@ -20,6 +20,7 @@ NAPI_MODULE_INIT()
     ADDON_FUNCTIONS(EXPORT)
     export(env, exports, "destroy", addon_destroy);
     export(env, exports, "keepAlive", addon_keep_alive);
+    export(env, exports, "work", addon_work);
     export(env, exports, "setFactories", js_set_factories);
     js_set(env, exports, "version", js_text(env, zmqnet_version()));
     js_set(env, exports, "errors", js_errors(env));

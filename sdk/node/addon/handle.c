@@ -63,10 +63,32 @@ static void close_now(void *arg)
     mailbox_close(&handle->mailbox);
 }
 
+/*
+ * A callback has called process.exit(), or a listener has thrown. The log cannot be closed, because
+ * this thread is in the middle of the log's work. So the replica ends as in a crash, and no command
+ * of the unfinished round is committed. The node's loop must still stop, because it uses OpenSSL,
+ * which exit() frees. zmqnet_stop() does not wait for callbacks.
+ *
+ * The main thread never returns to the work. A worker thread returns, finishes the work without
+ * JavaScript, and then runs close_now() as its cleanup hook.
+ */
+static void stop_during_work(struct handle *handle)
+{
+    handle->is_closed = true;
+    mailbox_keep_alive(&handle->mailbox, false);
+    mailbox_shut(&handle->mailbox);
+    /* Even if a job is closing the library, the node exists, because that job waits for the log. */
+    zmqnet_stop(handle->node, 0);
+}
+
 void handle_destroy(struct handle *handle)
 {
     if (handle->mailbox.is_shut)
         return;
+    if (handle->mailbox.working_n > 0) {
+        stop_during_work(handle);
+        return;
+    }
     napi_remove_env_cleanup_hook(handle->mailbox.env, close_now, handle);
     close_now(handle);
 }
@@ -127,6 +149,14 @@ napi_value addon_destroy(napi_env env, napi_callback_info info)
     struct handle *handle = unwrap(env, js_arguments(env, info).at[0]);
     if (handle)
         handle_destroy(handle);
+    return NULL;
+}
+
+napi_value addon_work(napi_env env, napi_callback_info info)
+{
+    struct handle *handle = unwrap(env, js_arguments(env, info).at[0]);
+    if (handle)
+        mailbox_work(&handle->mailbox);
     return NULL;
 }
 

@@ -71,11 +71,13 @@ void handle_join_backup(struct handle *handle);
  * unless the mailbox is shut. */
 void handle_close_library(struct handle *handle);
 
-/* Closes everything at once, without running JavaScript. May be repeated. */
+/* Closes everything at once, without running JavaScript. May be repeated. Inside of
+ * mailbox_work(), it only stops the node. The rest is closed when the JavaScript thread ends. */
 void handle_destroy(struct handle *handle);
 
-/* destroy(handle), keepAlive(handle, keeps) */
+/* destroy(handle), keepAlive(handle, keeps), work(handle). They also accept a closed handle. */
 napi_value addon_destroy(napi_env env, napi_callback_info info);
 napi_value addon_keep_alive(napi_env env, napi_callback_info info);
+napi_value addon_work(napi_env env, napi_callback_info info);
 
 #endif

@@ -2,6 +2,9 @@
 /*
  * A replicated log, whose callbacks run in JavaScript while the log's thread waits. If JavaScript
  * gives no answer, they report a failure of this replica, never a result.
+ *
+ * The log's runner moves each series of `apply`, `execute` and `query` to the JavaScript thread. So
+ * any callback in this file may find itself in either thread, and mailbox_ask() works in both.
  */
 #include <sched.h>
 #include <stdlib.h>
@@ -9,6 +12,7 @@
 
 #include "addon.h"
 #include "handle.h"
+#include "log/host/log.h"
 #include "structs.h"
 
 #define CODE_NOT_YET 501 /* as in service/executor.js */
@@ -320,6 +324,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         free(log);
         return js_check(env, rc, diag.text);
     }
+    zn_log_set_runner(log->raft, mailbox_run, log->mailbox);
     log->next = handle->logs;
     handle->logs = log;
     return NULL;

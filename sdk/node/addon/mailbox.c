@@ -9,6 +9,16 @@ struct question {
     struct answer answer;
 };
 
+/* On the stack of the thread that waits in mailbox_run(). Once the work has begun, that thread
+ * waits for its end even if the mailbox is shut, because the work uses the thread's data. */
+struct work {
+    struct work *next;
+    void (*run)(void *arg);
+    void *arg;
+    enum { WORK_WAITING, WORK_BEGUN, WORK_DONE } state;
+    pthread_cond_t changed;
+};
+
 /* ---- in the JavaScript thread ---- */
 
 static void events_free(struct event *event)
@@ -91,6 +101,41 @@ static void receive(napi_env env, napi_value function, void *context, void *firs
     events_free(first);
 }
 
+/* A series of callbacks would otherwise keep all of its values alive until it has ended. */
+static bool ask_directly(struct mailbox *mailbox, const struct event *event, struct answer *answer)
+{
+    napi_handle_scope scope;
+    *answer = (struct answer){0};
+    if (mailbox->is_shut || napi_open_handle_scope(mailbox->env, &scope) != napi_ok)
+        return false;
+    napi_value result = call_handler(mailbox, event);
+    bool is_answered = result && !mailbox->is_shut && read_answer(mailbox->env, result, answer);
+    napi_close_handle_scope(mailbox->env, scope);
+    return is_answered;
+}
+
+void mailbox_work(struct mailbox *mailbox)
+{
+    pthread_mutex_lock(&mailbox->lock);
+    struct work *work = mailbox->first_work;
+    if (work) {
+        mailbox->first_work = work->next;
+        work->state = WORK_BEGUN;
+    }
+    pthread_mutex_unlock(&mailbox->lock);
+    if (!work)
+        return;
+
+    mailbox->working_n++;
+    work->run(work->arg);
+    mailbox->working_n--;
+
+    pthread_mutex_lock(&mailbox->lock);
+    work->state = WORK_DONE;
+    pthread_cond_signal(&work->changed); /* under the lock, because `work` is then gone */
+    pthread_mutex_unlock(&mailbox->lock);
+}
+
 bool mailbox_open(struct mailbox *mailbox, napi_env env, napi_value handlers,
                   napi_finalize finalize, void *arg)
 {
@@ -123,6 +168,9 @@ void mailbox_shut(struct mailbox *mailbox)
 {
     pthread_mutex_lock(&mailbox->lock);
     mailbox->is_shut = true;
+    for (struct work *work = mailbox->first_work; work; work = work->next)
+        pthread_cond_signal(&work->changed);
+    mailbox->first_work = NULL;
     pthread_mutex_unlock(&mailbox->lock);
     pthread_cond_broadcast(&mailbox->answered);
 }
@@ -176,6 +224,11 @@ bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
                  napi_value (*to_js)(napi_env env, const void *data), const void *data,
                  struct answer *answer)
 {
+    if (pthread_equal(pthread_self(), mailbox->js_thread)) {
+        const struct event direct = {
+            .handler = handler, .subject = subject, .to_js = to_js, .data = data};
+        return ask_directly(mailbox, &direct, answer);
+    }
     struct question question = {.state = QUESTION_OPEN};
     struct event *event = event_new(mailbox, handler, subject, NULL, 0);
     if (!event)
@@ -183,10 +236,7 @@ bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
     event->to_js = to_js;
     event->data = data;
     event->question = &question;
-    if (pthread_equal(pthread_self(), mailbox->js_thread)) /* `sync` in zmqnet_raft_open() */
-        receive(mailbox->env, NULL, mailbox, event);
-    else
-        event_post(event);
+    event_post(event);
 
     pthread_mutex_lock(&mailbox->lock);
     while (question.state == QUESTION_OPEN && !mailbox->is_shut)
@@ -194,4 +244,36 @@ bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
     pthread_mutex_unlock(&mailbox->lock);
     *answer = question.answer;
     return question.state == QUESTION_ANSWERED;
+}
+
+/* Returns false if the JavaScript thread will never run the work. */
+static bool hand_over(struct mailbox *mailbox, struct work *work)
+{
+    struct event *event = event_new(mailbox, "work", 0, NULL, 0);
+    if (!event)
+        return false;
+    pthread_mutex_lock(&mailbox->lock);
+    if (!mailbox->is_shut) {
+        if (mailbox->first_work)
+            mailbox->last_work->next = work;
+        else
+            mailbox->first_work = work;
+        mailbox->last_work = work;
+    }
+    pthread_mutex_unlock(&mailbox->lock);
+    event_post(event);
+
+    pthread_mutex_lock(&mailbox->lock);
+    while (work->state == WORK_BEGUN || (work->state == WORK_WAITING && !mailbox->is_shut))
+        pthread_cond_wait(&work->changed, &mailbox->lock);
+    pthread_mutex_unlock(&mailbox->lock);
+    return work->state == WORK_DONE;
+}
+
+void mailbox_run(void (*run)(void *), void *run_arg, void *mailbox)
+{
+    struct work work = {.run = run, .arg = run_arg, .changed = PTHREAD_COND_INITIALIZER};
+    if (!hand_over(mailbox, &work))
+        run(run_arg);
+    pthread_cond_destroy(&work.changed);
 }

@@ -6,6 +6,10 @@
  * The node's loop only posts, and never waits for JavaScript. The threads of a log ask, and wait
  * for the answer. When the JavaScript thread ends, it shuts the mailbox, and whoever waits gives
  * up. The library can then be closed without running any JavaScript.
+ *
+ * Each event may have to wait for a turn of the event loop. So the thread of a log hands a whole
+ * series of callbacks to the JavaScript thread as one piece of work. The questions of these
+ * callbacks are then plain function calls.
  */
 #ifndef ZN_ADDON_MAILBOX_H
 #define ZN_ADDON_MAILBOX_H
@@ -58,6 +62,10 @@ struct mailbox {
     pthread_mutex_t lock;
     pthread_cond_t answered;
     bool is_shut; /* only the JavaScript thread writes it, under the lock */
+    /* The work that has not begun, oldest first, under the lock. */
+    struct work *first_work;
+    struct work *last_work; /* valid only if `first_work` is not NULL */
+    unsigned working_n;     /* the calls of mailbox_work() on the JavaScript thread's stack */
 };
 
 /* In the JavaScript thread. After mailbox_close(), `finalize` gets `arg` when Node.js has no more
@@ -66,6 +74,8 @@ bool mailbox_open(struct mailbox *mailbox, napi_env env, napi_value handlers,
                   napi_finalize finalize, void *arg);
 /* Whether the open mailbox keeps the event loop running; at first it does. */
 void mailbox_keep_alive(struct mailbox *mailbox, bool keeps);
+/* Runs the oldest work of mailbox_run(). JavaScript calls it once for each event "work". */
+void mailbox_work(struct mailbox *mailbox);
 /* From now on events are dropped, and questions fail. */
 void mailbox_shut(struct mailbox *mailbox);
 /* Once it is shut, and no other thread uses it. */
@@ -87,5 +97,9 @@ void event_post(struct event *event);
 bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
                  napi_value (*to_js)(napi_env env, const void *data), const void *data,
                  struct answer *answer);
+
+/* A zn_runner (log/actor/runner.h), which waits until the JavaScript thread has called `run`. If
+ * the mailbox is shut first, or memory is short, it calls `run` itself. */
+void mailbox_run(void (*run)(void *), void *run_arg, void *mailbox);
 
 #endif

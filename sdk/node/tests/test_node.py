@@ -311,6 +311,13 @@ def test_a_log_that_stops_or_a_listener_that_throws_is_an_uncaught_exception():
         assert failed.err.matching("^Error: oops")
 
 
+def test_a_listener_that_throws_among_entries_ends_the_process():
+    with Mesh(1, run=0) as mesh:
+        nodejs.start(mesh, "throw_among_entries.mjs", "prepare").wait(60)
+        failed = nodejs.run(mesh, "throw_among_entries.mjs", code=1)
+        assert failed.err.matching("^Error: oops")
+
+
 # ---- calls, and their bounds ----
 
 

@@ -60,6 +60,18 @@ def test_a_process_that_exits_inside_a_command_commits_none_of_it():
         assert nodejs.Worker(mesh).opened()("s.left(tea)") == 0
 
 
+def test_an_exit_in_a_round_keeps_its_code_and_commits_no_half_of_a_command():
+    with Mesh(1, run=0) as mesh:
+        nodejs.run(mesh, "end_in_round.mjs", "exit", "main", code=7)
+        nodejs.run(mesh, "end_in_round.mjs")
+
+
+@pytest.mark.parametrize("how", ["exit", "terminate"])
+def test_a_worker_thread_that_ends_in_a_round_commits_no_half_of_a_command(how):
+    """The main thread then opens the service, so the worker must have released the replica."""
+    nodejs.run_alone("end_in_round.mjs", how, "worker")
+
+
 # ---- workers ----
 
 
