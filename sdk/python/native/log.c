@@ -7,6 +7,8 @@
  */
 #include "native.h"
 
+#include "log/host/log.h"
+
 #define CALLBACKS(X)                                                                               \
     X(apply)                                                                                       \
     X(execute)                                                                                     \
@@ -73,11 +75,20 @@ static int leave(PyGILState_STATE gil, PyObject *result)
 
 /* ---- entries, transactions and queries ---- */
 
+/* Takes the GIL once for a series of callbacks (log/actor/runner.h). A busy thread of the program
+ * keeps the GIL for 5 ms at a time, and each callback would otherwise wait that long. */
+static void run_with_gil(void (*work)(void *), void *work_arg, void *node)
+{
+    PyGILState_STATE gil = py_enter(&((struct py_node *)node)->thread_states);
+    work(work_arg);
+    PyGILState_Release(gil);
+}
+
 static int on_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                     void *arg)
 {
     struct log *log = arg;
-    PyGILState_STATE gil = py_enter(&log->node->thread_states);
+    PyGILState_STATE gil = PyGILState_Ensure();
     PyObject *fields = py_entry(entry);
     PyObject *result = fields ? PyObject_CallObject(log->apply, fields) : NULL;
     Py_XDECREF(fields);
@@ -97,7 +108,7 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
                       size_t *reply_bytes, void *arg)
 {
     struct log *log = arg;
-    PyGILState_STATE gil = py_enter(&log->node->thread_states);
+    PyGILState_STATE gil = PyGILState_Ensure();
     PyObject *store = py_txn_begin(txn);
     PyObject *result = PyObject_CallFunction(
         log->execute, "NOKKKI", py_bytes(request->body, request->body_bytes), store,
@@ -113,7 +124,7 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
                     void *arg)
 {
     struct log *log = arg;
-    PyGILState_STATE gil = py_enter(&log->node->thread_states);
+    PyGILState_STATE gil = PyGILState_Ensure();
     PyObject *store = query->txn ? py_txn_begin(query->txn) : NULL;
     PyObject *result = PyObject_CallFunction(
         log->query, "NOIK", py_bytes(query->body, query->body_bytes), query->txn ? store : Py_None,
@@ -318,7 +329,9 @@ static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
     int status;
     PY_BLOCKING(status = zmqnet_raft_open(&raft, opened, &options, &diag));
     log->raft = raft;
-    if (status != 0)
+    if (status == 0)
+        zn_log_set_runner(raft, run_with_gil, node);
+    else
         detach(log);
     return py_outcome(status, &diag);
 }
