@@ -3,7 +3,11 @@
 
 #include <string.h>
 
-enum { NEGATIVE = ZN_KEY_NUMBER - 1, ZERO = ZN_KEY_NUMBER, POSITIVE = ZN_KEY_NUMBER + 1 };
+enum {
+    NEGATIVE = ZN_KEY_PART_NUMBER - 1,
+    ZERO = ZN_KEY_PART_NUMBER,
+    POSITIVE = ZN_KEY_PART_NUMBER + 1
+};
 
 #define EXPONENT_BIAS 0x8000
 #define EXPONENT_INFINITE (EXPONENT_BIAS - 1)
@@ -111,14 +115,14 @@ static size_t encode_ascending(const struct zn_key_part *part, uint8_t *to)
     size_t n;
     to[0] = (uint8_t)part->kind;
     switch (part->kind) {
-    case ZN_KEY_NULL:
-    case ZN_KEY_FALSE:
-    case ZN_KEY_TRUE: return 1;
-    case ZN_KEY_NUMBER: return encode_number(part, to);
-    case ZN_KEY_BYTES:
-    case ZN_KEY_STRING: return 1 + encode_bytes(part, to + 1);
-    case ZN_KEY_INSTANT:
-    case ZN_KEY_LOCAL_TIME: n = encode_number(part, to + 1); return n > 0 ? 1 + n : 0;
+    case ZN_KEY_PART_NULL:
+    case ZN_KEY_PART_FALSE:
+    case ZN_KEY_PART_TRUE: return 1;
+    case ZN_KEY_PART_NUMBER: return encode_number(part, to);
+    case ZN_KEY_PART_BYTES:
+    case ZN_KEY_PART_STRING: return 1 + encode_bytes(part, to + 1);
+    case ZN_KEY_PART_INSTANT:
+    case ZN_KEY_PART_LOCAL_TIME: n = encode_number(part, to + 1); return n > 0 ? 1 + n : 0;
     }
     return 0;
 }

@@ -16,14 +16,14 @@
 
 /* Each value is the first byte of an ascending part. A number starts with 4, 5 or 6, by sign. */
 enum zn_key_kind {
-    ZN_KEY_NULL = 1,
-    ZN_KEY_FALSE = 2,
-    ZN_KEY_TRUE = 3,
-    ZN_KEY_NUMBER = 5,
-    ZN_KEY_BYTES = 7,
-    ZN_KEY_STRING = 8,
-    ZN_KEY_INSTANT = 9,
-    ZN_KEY_LOCAL_TIME = 10,
+    ZN_KEY_PART_NULL = 1,
+    ZN_KEY_PART_FALSE = 2,
+    ZN_KEY_PART_TRUE = 3,
+    ZN_KEY_PART_NUMBER = 5,
+    ZN_KEY_PART_BYTES = 7,
+    ZN_KEY_PART_STRING = 8,
+    ZN_KEY_PART_INSTANT = 9,
+    ZN_KEY_PART_LOCAL_TIME = 10,
 };
 
 struct zn_key_part {
@@ -37,7 +37,7 @@ struct zn_key_part {
 };
 
 /* The space that zn_key_part_encode() may need for a part with so many bytes of data. */
-#define ZN_KEY_PART_BYTES_MAX(bytes) (2 * (size_t)(bytes) + 5)
+#define ZN_KEY_PART_SPACE(bytes) (2 * (size_t)(bytes) + 5)
 
 /* Returns the length of the encoding. Returns 0 if the kind is unknown, if a number is malformed,
  * or if its decimal exponent does not fit into two bytes. */

@@ -17,7 +17,7 @@ napi_value addon_key_part(napi_env env, napi_callback_info info)
     void *data = NULL;
     napi_value encoded = NULL;
     bool is_copied = js_copy_bytes(env, arguments.at[1], &data, &part.bytes);
-    uint8_t *to = is_copied ? malloc(ZN_KEY_PART_BYTES_MAX(part.bytes)) : NULL;
+    uint8_t *to = is_copied ? malloc(ZN_KEY_PART_SPACE(part.bytes)) : NULL;
     part.data = data;
     size_t bytes = to ? zn_key_part_encode(&part, to) : 0;
     if (bytes > 0)

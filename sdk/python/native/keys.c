@@ -8,9 +8,9 @@
 
 static PyObject *encode(struct zn_key_part part)
 {
-    uint8_t small[ZN_KEY_PART_BYTES_MAX(SMALL_BYTES_MAX)];
+    uint8_t small[ZN_KEY_PART_SPACE(SMALL_BYTES_MAX)];
     bool is_small = part.bytes <= SMALL_BYTES_MAX;
-    uint8_t *to = is_small ? small : PyMem_Malloc(ZN_KEY_PART_BYTES_MAX(part.bytes));
+    uint8_t *to = is_small ? small : PyMem_Malloc(ZN_KEY_PART_SPACE(part.bytes));
     if (!to)
         return PyErr_NoMemory();
     size_t bytes = zn_key_part_encode(&part, to);
@@ -54,7 +54,7 @@ static PyObject *key_part(PyObject *module, PyObject *const *args, Py_ssize_t ar
 bool py_add_keys(PyObject *module)
 {
     static PyMethodDef functions[] = {PY_METHOD("key_part", key_part, METH_FASTCALL), {0}};
-#define KIND(name) (PyModule_AddIntConstant(module, "KEY_" #name, ZN_KEY_##name) == 0)
+#define KIND(name) (PyModule_AddIntConstant(module, "KEY_" #name, ZN_KEY_PART_##name) == 0)
     return PyModule_AddFunctions(module, functions) == 0 && KIND(NULL) && KIND(FALSE) &&
            KIND(TRUE) && KIND(NUMBER) && KIND(BYTES) && KIND(STRING) && KIND(INSTANT) &&
            KIND(LOCAL_TIME);

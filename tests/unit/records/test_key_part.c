@@ -14,7 +14,7 @@ static void assert_encodes(enum zn_key_kind kind, const char *data, size_t bytes
 {
     char found[64] = "";
     char *copy = bytes > 0 ? memcpy(malloc(bytes), data, bytes) : NULL;
-    uint8_t *to = malloc(ZN_KEY_PART_BYTES_MAX(bytes));
+    uint8_t *to = malloc(ZN_KEY_PART_SPACE(bytes));
     size_t n = zn_key_part_encode(&(struct zn_key_part){kind, copy, bytes, is_descending}, to);
     for (size_t i = 0; i < n; i++)
         snprintf(found + 2 * i, sizeof found - 2 * i, "%02x", to[i]);
@@ -25,7 +25,7 @@ static void assert_encodes(enum zn_key_kind kind, const char *data, size_t bytes
 
 static void assert_number(const char *text, const char *hex)
 {
-    assert_encodes(ZN_KEY_NUMBER, text, strlen(text), false, hex);
+    assert_encodes(ZN_KEY_PART_NUMBER, text, strlen(text), false, hex);
 }
 
 TEST(every_spelling_of_a_number_has_the_same_bytes)
@@ -51,17 +51,17 @@ TEST(a_number_must_be_well_formed_and_in_range)
                                    "1x",      ".5",       "Infinit"};
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
         assert_number(refused[i], "");
-    assert_encodes(ZN_KEY_INSTANT, "x", 1, false, "");
+    assert_encodes(ZN_KEY_PART_INSTANT, "x", 1, false, "");
     assert_encodes((enum zn_key_kind)4, "1", 1, false, "");
 }
 
 TEST(the_other_kinds_have_their_specified_bytes)
 {
-    assert_encodes(ZN_KEY_NULL, NULL, 0, false, "01");
-    assert_encodes(ZN_KEY_TRUE, NULL, 0, true, "fc");
-    assert_encodes(ZN_KEY_STRING, NULL, 0, false, "0800");
-    assert_encodes(ZN_KEY_STRING, "ab", 2, true, "f79e9dff");
-    assert_encodes(ZN_KEY_BYTES, "\0\1\xff", 3, false, "0701010102ff00");
-    assert_encodes(ZN_KEY_INSTANT, "7", 1, false, "090680013700");
-    assert_encodes(ZN_KEY_LOCAL_TIME, "0", 1, false, "0a05");
+    assert_encodes(ZN_KEY_PART_NULL, NULL, 0, false, "01");
+    assert_encodes(ZN_KEY_PART_TRUE, NULL, 0, true, "fc");
+    assert_encodes(ZN_KEY_PART_STRING, NULL, 0, false, "0800");
+    assert_encodes(ZN_KEY_PART_STRING, "ab", 2, true, "f79e9dff");
+    assert_encodes(ZN_KEY_PART_BYTES, "\0\1\xff", 3, false, "0701010102ff00");
+    assert_encodes(ZN_KEY_PART_INSTANT, "7", 1, false, "090680013700");
+    assert_encodes(ZN_KEY_PART_LOCAL_TIME, "0", 1, false, "0a05");
 }
