@@ -112,22 +112,33 @@ test("the entries and the queries of a state machine share a turn", async () => 
     }
 });
 
-test("slow commands leave turns for the rest of the program", async () => {
-    const COMMAND_MS = 26; // two of them use up the longest time slice of a round
+/** Returns the most calls that have run between two turns. Each call takes at least `ms`. */
+async function mostInOneTurn(method, ms) {
     let [inTurn, most] = [0, 0];
-    const s = await openCounter({
-        onAdd() {
-            most = Math.max(most, ++inTurn);
-            spin(COMMAND_MS);
-        },
-    });
-    // While microtasks run, the next round arrives, and Node.js would deliver it in the same turn.
+    function onCall() {
+        most = Math.max(most, ++inTurn);
+        spin(ms);
+    }
+    const s = await openCounter({ onAdd: onCall, onGet: onCall });
     const stop = inEachTurn(() => (inTurn = 0));
-    await all(() => s.add().then(() => spin(2)));
+    // While a result is handled, the next series arrives. Node.js delivers it in the same turn.
+    await all(() => s[method]().then(() => spin(3)));
     stop();
     await s.close();
-    // Between two calls of an immediate, one round may run as an immediate, and one as an event.
-    assert.ok(most <= 4, `${most} commands have shared a turn`);
+    return most;
+}
+
+// The package's allowance of 5 ms is renewed at most twice between two turns of the test.
+const ALLOWANCES = 3;
+
+test("slow commands leave turns for the rest of the program", async () => {
+    const most = await mostInOneTurn("add", 26); // two of them use up the longest time slice
+    assert.ok(most <= 2 * ALLOWANCES, `${most} commands have shared a turn`);
+});
+
+test("slow queries leave turns for the rest of the program", async () => {
+    const most = await mostInOneTurn("get", 3); // an allowance may cover one, and then two more
+    assert.ok(most <= 3 * ALLOWANCES, `${most} queries have shared a turn`);
 });
 
 test("a command that fails does not harm the others of its round", async () => {
