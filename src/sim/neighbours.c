@@ -24,6 +24,8 @@
 #define LONG_POLLS (ZN_CALLS_MAX / 2 + 100)
 #define LONG_POLL_MS 8000
 #define SLOW_TRANSACTION_MS 30000
+#define STREAM_TIMEOUT_MS 500
+#define STREAM_INTERVAL_US (4 * ZN_MS)
 #define SETTLE_US (3 * ZN_SECOND)
 
 /* via NULL: any replica. */
@@ -358,6 +360,33 @@ void sim_neighbours_slow_transaction(const struct sim_host *via)
     if (must_stay && slow->body->append.position == 0)
         SIM_FAIL(LIVENESS, leader->host, "does not commit a slow transaction");
     flood_close();
+}
+
+void sim_neighbours_stream_after_stall(const struct sim_host *via)
+{
+    uint64_t term = sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term;
+    flood_open("operator", via);
+    flood_call(flood.client, false, OVERLOAD_TIMEOUT_MS);
+    flood.calls[0].body->cost_ms = 2 * STREAM_TIMEOUT_MS;
+    while (flood.calls_n < FLOOD_CALLS) {
+        sim_sleep(STREAM_INTERVAL_US);
+        flood_call(flood.client, false, STREAM_TIMEOUT_MS);
+        flood.calls[flood.calls_n - 1].body->cost_ms = 0;
+    }
+    /* Once the stream has ended, even a leader that was starved catches up. */
+    unsigned run_n = count_run();
+    flood_close();
+
+    /* The timeout is long enough only for the same leader, with fast links and disks. */
+    const struct sim_plan *plan = sim_world.plan;
+    if (sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term != term ||
+        plan->drift_percent > 0 || plan->latency_us > ZN_MS || plan->sync_us > ZN_MS ||
+        plan->sessions != 0)
+        return;
+    ZN_SOMETIMES(true, "a stream of transactions follows a stall");
+    if (run_n < FLOOD_CALLS / 4)
+        SIM_FAIL(OVERLOAD, via, "only %u of %u cheap transactions run after a stall", run_n,
+                 FLOOD_CALLS);
 }
 
 /* ---- queries that wait ---- */

@@ -43,4 +43,8 @@ void sim_neighbours_long_polls(const struct sim_host *via);
  * meanwhile. */
 void sim_neighbours_slow_transaction(const struct sim_host *via);
 
+/* Sends a steady stream of cheap transactions with a short timeout, behind one that takes longer
+ * than that timeout. Checks that the leader recovers from the backlog while the stream goes on. */
+void sim_neighbours_stream_after_stall(const struct sim_host *via);
+
 #endif

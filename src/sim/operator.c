@@ -100,6 +100,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             sim_neighbours_overload_one_log(host);
         else if (step->amount == 2 && sim_is_transactional())
             sim_neighbours_slow_transaction(host);
+        else if (step->amount == 3 && sim_is_transactional())
+            sim_neighbours_stream_after_stall(host);
         else
             sim_neighbours_overload(host);
         sim_nemesis_resume();

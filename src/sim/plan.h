@@ -189,7 +189,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
     X(LONG_POLLS, "long-polls", OPERATOR, 0)                                                       \
     /* amount=1 overloads one log beside an idle log. amount=2 sends one slow transaction */       \
-    /* instead. */                                                                                 \
+    /* instead. amount=3 sends a steady stream of transactions behind a slow one. */               \
     X(OVERLOAD, "overload", OPERATOR, 0)                                                           \
     X(DNS_OUTAGE, "dns-outage", OPERATOR, 0)                                                       \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
