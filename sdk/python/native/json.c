@@ -368,7 +368,7 @@ static bool write_integer(struct json_writer *writer, PyObject *integer)
 }
 
 /* Writing an item may run Python code, which may change the container. So these functions hold a
- * reference to the item, and never keep the container's size. */
+ * reference to the item, and check the container's size again. */
 bool json_write_list(struct json_writer *writer, PyObject *list, json_item_writer *write,
                      const void *arg)
 {
@@ -385,14 +385,14 @@ bool json_write_dict(struct json_writer *writer, PyObject *dict, json_item_write
                      const void *arg)
 {
     PyObject *name, *item;
-    Py_ssize_t position = 0;
+    Py_ssize_t position = 0, size = PyDict_Size(dict);
     bool is_written = json_open(writer, '{');
     for (bool is_first = true; is_written && PyDict_Next(dict, &position, &name, &item);
          is_first = false) {
         Py_INCREF(item);
         is_written = PyUnicode_CheckExact(name) && (is_first || json_put(writer, ",", 1)) &&
                      write_string(writer, name) && json_put(writer, ":", 1) &&
-                     write(writer, item, arg);
+                     write(writer, item, arg) && PyDict_Size(dict) == size;
         Py_DECREF(item);
     }
     return is_written && json_close(writer, '}');

@@ -279,6 +279,38 @@ asyncio.run(main())""",
     )
 
 
+def test_an_invalid_name_in_a_waiting_call_fails_only_that_call():
+    alone(
+        """
+zmqnet._calls.OPEN_MAX = 1
+async def main():
+    async with replica() as alpha:
+        alpha.handler(lambda message: None)
+        calls = [client.ask_async(name, "") for name in ("alpha", "al\\0pha", 7, "alpha")]
+        results = await asyncio.gather(*calls, return_exceptions=True)
+    assert [type(result).__name__ for result in results] == ["Receipt", "ValueError", "TypeError", "Receipt"]
+asyncio.run(main())"""
+    )
+
+
+def test_a_shard_may_lack_a_method_of_its_class():
+    """The library calls the same callbacks for all shards."""
+    alone(
+        """
+class Odd(Sum):
+    def __init__(self, shard):
+        self.sync = self.on_leadership = None
+    sync = on_leadership = lambda *_: None
+peers = json.load(open("peers.json"))
+json.dump({**peers, "logs": [{"name": "odd", "shards": 2}]}, open("peers.json", "w"))
+failures = queue.Queue()
+import logging
+logging.getLogger("zmqnet").addFilter(lambda record: record.exc_info and failures.put(record.exc_info[0]))
+raised(lambda: replica(state=zmqnet.Shards(Odd), log="odd").start().append("1", shard_key="a", timeout=1))
+assert failures.get(timeout=30) is TypeError"""
+    )
+
+
 def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
     alone(
@@ -551,7 +583,7 @@ asked.set(), taken.wait()"""
 
 
 def test_an_interrupted_call_leaks_no_lock():
-    """Before Python 3.10, a signal handler that raises can skip the end of a `with` (bpo-29988)."""
+    """A signal handler that raises can skip the end of a `with` (bpo-29988)."""
     alone(
         """
 def interrupted(*_):

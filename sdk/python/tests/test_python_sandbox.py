@@ -679,6 +679,19 @@ def test_a_limit_is_named(action, why):
         do(Sandbox(cls), action)
 
 
+def test_a_timer_is_refused_unless_its_stored_call_can_be_parsed():
+    cls = define(
+        "class S:\n rung: int = 0\n @zmqnet.command\n def ring(self, event: Any) -> None: self.rung += 1"
+    )
+    sandbox, event, accepted_n = Sandbox(cls), [], 0
+    with pytest.raises(Failed):
+        for accepted_n in range(1000):
+            event = [event]
+            do(sandbox, lambda _: zmqnet.set_timer(None, 1, cls.ring, event))
+    sandbox.advance(2)
+    assert look(sandbox, lambda s: s.rung) == accepted_n > 100
+
+
 def test_a_growing_field_is_reported_early_and_rarely(caplog):
     shop = Sandbox(Shop)
     with caplog.at_level(logging.WARNING, "zmqnet"):

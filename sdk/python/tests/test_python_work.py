@@ -222,6 +222,28 @@ asyncio.run(main())
             )
 
 
+def test_a_timer_that_is_due_sooner_wakes_the_scheduler():
+    program = (
+        WORKSHOP
+        + """
+import math
+from zmqnet.service import scheduler
+scheduler.SLEEP_SECONDS_MAX = math.inf
+wake, schedulers = scheduler.Scheduler.wake, set()
+scheduler.Scheduler.wake = lambda self, *seconds: (schedulers.add(self), wake(self, *seconds))
+with zmqnet.open(Workshop, timeout=60) as shop:
+    shop.call(Workshop.add, [("ring", "later", "")], 3600)
+    while not any(time.monotonic() + 3000 < s._dispatch_at < math.inf for s in list(schedulers)):
+        time.sleep(0.01)
+    shop.call(Workshop.add, [("ring", "sooner", "")], 0.1)
+    assert next(notes for notes in shop.watch(Workshop.notes) if notes) == {"sooner": 1}
+"""
+    )
+    with workshop() as mesh:
+        server = python.start(mesh, program, ZMQNET_NAME="alpha")
+        assert server.wait(60) == 0, server.err.text()
+
+
 # ---- the start and the end of a process ----
 
 

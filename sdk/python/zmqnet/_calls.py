@@ -355,14 +355,22 @@ class Calls:
                     self._begin_late(call, finished)
                 elif call.is_wanted():
                     call.deadline = time.monotonic() + DEFAULT_SECONDS
-                    self._begin(call, 0, finished)
+                    self._begin_queued(call, 0, finished)
 
     def _begin_late(self, call: Call, finished: Finished) -> None:
         left_ms = int(1000 * call.seconds_left())
         if left_ms <= min(1000 * LATE_SECONDS, (call.timeout_ms or lib.TIMEOUT_MS) / 8):
             finished.append((call, (None, call.failure(lib.ENEVERSENT, NO_TURN))))
         elif call.is_wanted():
-            self._begin(call, left_ms, finished)
+            self._begin_queued(call, left_ms, finished)
+
+    def _begin_queued(self, call: Call, timeout_ms: int, finished: Finished) -> None:
+        """An error, such as an invalid name, belongs to the caller. It must not end the current
+        thread, which also hands out the results of other calls."""
+        try:
+            self._begin(call, timeout_ms, finished)
+        except Exception as error:
+            finished.append((call, (None, error)))
 
     def _pause(self, call: Call, status: int) -> bool:
         """Whether the call starts again later. "Full" means that it has done nothing, and the room

@@ -185,8 +185,9 @@ class Log:
         def create() -> None:
             state = self._methods(Shard(number, count, name))
             log = Log(state, "", name, on_leadership=getattr(state, "on_leadership", None))
-            log._handle, log._raft = self._handle, raft
-            callbacks.update(log._callbacks())
+            # The class decides which callbacks the library calls, even if an instance lacks one.
+            log._handle, log._raft, log._methods = self._handle, raft, self._methods
+            callbacks.update(log._callbacks(), on_leadership=self._handle.dispatcher.wrap(log._lead))
             with locked():
                 self._shards[number] = log
 

@@ -20,7 +20,7 @@ from .methods import Code, CommandMethod, Method, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
-from .values import Json, Mismatch, Scope, dump
+from .values import ALWAYS_PARSES_BYTES, Json, Mismatch, Scope, dump, from_text
 
 SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
 
@@ -114,12 +114,15 @@ class Signature:
         """The call of a timer or a task. It names the fields that have their defaults, so that the
         previous release can still run it after a rollback."""
         args = self.encode_args(given)
-        try:  # checks the constraints now, because later there is no caller who could be told
+        optional = self._has_defaults and self.without_defaults(given)[1]
+        text = self.head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+        try:  # checks the call now, because later there is no caller who could be told
             self.args.plan.read(args, Scope())
+            if len(text) > ALWAYS_PARSES_BYTES:  # it is one level deeper than its arguments
+                from_text(text)
         except Mismatch as mismatch:
             raise mismatch.at(self.name)
-        optional = self._has_defaults and self.without_defaults(given)[1]
-        return self.head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+        return text
 
 
 class TaskSignature(Signature):
