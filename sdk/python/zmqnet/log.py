@@ -187,7 +187,9 @@ class Log:
             log = Log(state, "", name, on_leadership=getattr(state, "on_leadership", None))
             # The class decides which callbacks the library calls, even if an instance lacks one.
             log._handle, log._raft, log._methods = self._handle, raft, self._methods
-            callbacks.update(log._callbacks(), on_leadership=self._handle.dispatcher.wrap(log._lead))
+            callbacks.update(
+                log._callbacks(), on_leadership=self._handle.dispatcher.wrap(log._lead)
+            )
             with locked():
                 self._shards[number] = log
 
