@@ -25,6 +25,7 @@
 #define LONG_POLL_MS 8000
 #define SLOW_TRANSACTION_MS 30000
 #define STREAM_TIMEOUT_MS 500
+#define IMPATIENT_TIMEOUT_MS 15
 #define STREAM_INTERVAL_US (4 * ZN_MS)
 #define SETTLE_US (3 * ZN_SECOND)
 
@@ -370,7 +371,9 @@ void sim_neighbours_stream_after_stall(const struct sim_host *via)
     flood.calls[0].body->cost_ms = 2 * STREAM_TIMEOUT_MS;
     while (flood.calls_n < FLOOD_CALLS) {
         sim_sleep(STREAM_INTERVAL_US);
-        flood_call(flood.client, false, STREAM_TIMEOUT_MS);
+        /* Some callers are so impatient that their calls expire during one wait for the runner. */
+        bool is_impatient = flood.calls_n % 3 == 0;
+        flood_call(flood.client, false, is_impatient ? IMPATIENT_TIMEOUT_MS : STREAM_TIMEOUT_MS);
         flood.calls[flood.calls_n - 1].body->cost_ms = 0;
     }
     /* Once the stream has ended, even a leader that was starved catches up. */
