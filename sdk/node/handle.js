@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* A node of the library from open to close, and its calls as promises. */
 import { performance } from "node:perf_hooks";
-import { setImmediate } from "node:timers";
+import * as timers from "node:timers";
 import { addon } from "./addon.cjs";
 import { STATUS, errorOf } from "./errors.js";
 import { explain } from "./explain.js";
 import { ENTRY_MAX } from "./log.js";
 import "./structs.js";
 import { TIMEOUT_MS, Window } from "./window.js";
+
+/* The logs depend on this function, so a test that fakes the timers later must not replace it. */
+const { setImmediate } = timers;
 
 /* What fits into the send queue for a peer, also on a small machine. */
 const WINDOW_CALLS = 1024;
@@ -29,7 +32,11 @@ const UNANSWERED = ["EUNKNOWN", "ENEVERSENT", "ENOQUORUM", "ENOLEADER", "EFULL"]
 
 /* process.exit() runs no cleanup hook, and would free OpenSSL under the library's threads. */
 const unclosed = new Set();
-process.on("exit", () => unclosed.forEach((handle) => handle.destroy()));
+let isExiting = false;
+process.on("exit", () => {
+    isExiting = true;
+    unclosed.forEach((handle) => handle.destroy());
+});
 
 /* One listener for each signal: adding one takes time in proportion to those that are there. */
 const callsOfSignals = new WeakMap();
@@ -205,6 +212,9 @@ export class Handle {
         }
         const startedAt = performance.now();
         addon.work(this.native);
+        // A callback has called process.exit(), but was interrupted, or a listener has thrown. The
+        // replica has already stopped, so the process must not go on without it.
+        if (isExiting) process.exit();
         this.#workedMs += performance.now() - startedAt;
     }
 

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "mesh/loop/module.h"
+
 /* What may wait for a JavaScript thread that is busy. */
 #define MESSAGES_BYTES_MAX (64u << 20)
 #define NOTICES_BYTES_MAX (1u << 20)
@@ -67,10 +69,10 @@ static void close_now(void *arg)
  * A callback has called process.exit(), or a listener has thrown. The log cannot be closed, because
  * this thread is in the middle of the log's work. So the replica ends as in a crash, and no command
  * of the unfinished round is committed. The node's loop must still stop, because it uses OpenSSL,
- * which exit() frees. zmqnet_stop() does not wait for callbacks.
+ * which exit() frees.
  *
- * The main thread never returns to the work. A worker thread returns, finishes the work without
- * JavaScript, and then runs close_now() as its cleanup hook.
+ * If the main thread returns to the work nevertheless, handle.js exits again. A worker thread
+ * returns, finishes the work without JavaScript, and then runs close_now() as its cleanup hook.
  */
 static void stop_during_work(struct handle *handle)
 {
@@ -78,6 +80,7 @@ static void stop_during_work(struct handle *handle)
     mailbox_keep_alive(&handle->mailbox, false);
     mailbox_shut(&handle->mailbox);
     /* Even if a job is closing the library, the node exists, because that job waits for the log. */
+    zn_node_forgo_stop_snapshot(handle->node); /* which would wait for this very callback */
     zmqnet_stop(handle->node, 0);
 }
 

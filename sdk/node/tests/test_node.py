@@ -52,7 +52,6 @@ CALLS = {
     "node_peers": "peers",
     "peers_update": "updatePeers",
     "reload": "reload",
-    "reload_file": "reload",
     "stop": "grace",
     "close": "close",
     "broadcast_async": "send",
@@ -120,6 +119,7 @@ RENAMED = {
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
+    "the addon uses the internal form, which also takes the path of a key": ["reload_file"],
     "it blocks, and the package uses the asynchronous form": [
         "broadcast",
         "request",

@@ -66,6 +66,12 @@ def test_an_exit_in_a_round_keeps_its_code_and_commits_no_half_of_a_command():
         nodejs.run(mesh, "end_in_round.mjs")
 
 
+@pytest.mark.parametrize("how", ["throws", "hangs"])
+def test_no_process_outlives_the_replica_that_its_exit_has_stopped(how):
+    with Mesh(1, run=0) as mesh:
+        nodejs.run(mesh, "exit_is_cancelled.mjs", how, code=7)
+
+
 @pytest.mark.parametrize("how", ["exit", "terminate"])
 def test_a_worker_thread_that_ends_in_a_round_commits_no_half_of_a_command(how):
     """The main thread then opens the service, so the worker must have released the replica."""

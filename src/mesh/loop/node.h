@@ -112,7 +112,7 @@ struct zmqnet_node {
     uint64_t memory_bytes;
     struct zn_scale scale;
     size_t message_max;
-    uint64_t stop_snapshot_us;
+    _Atomic uint64_t stop_snapshot_us;
     /* A copy of the options given to zmqnet_open(). Use only the callbacks and their arguments,
      * because the strings may have been freed. */
     struct zmqnet_options options;

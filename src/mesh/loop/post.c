@@ -57,6 +57,8 @@ size_t zn_node_message_max(const zmqnet_node *node) { return node->message_max; 
 
 uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node) { return node->stop_snapshot_us; }
 
+void zn_node_forgo_stop_snapshot(zmqnet_node *node) { node->stop_snapshot_us = 0; }
+
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 {
     return peer < 0 ? 0 : zn_mesh_rtt_us(node->mesh, peer);

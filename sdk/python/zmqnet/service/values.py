@@ -299,6 +299,11 @@ def time_parser(cls: typing.Any) -> typing.Callable[[str], typing.Any]:
     def parse(text: str) -> typing.Any:
         if BELOW_A_MICROSECOND.search(text):
             raise ValueError
+        if "." in text:  # earlier releases accepted any number of digits, even none
+            whole, _, fraction = text.partition(".")
+            zone = fraction.lstrip("0123456789")
+            digits = fraction[: len(fraction) - len(zone)].rstrip("0")
+            text = f"{whole}.{digits:0<6}{zone}"
         return cls.fromisoformat(text.replace("Z", "+00:00"))
 
     return parse
