@@ -29,8 +29,9 @@ try:
     from ._native import VERSION as library_version
 except ImportError as error:
     raise ImportError(
-        f"the compiled part of zmqnet cannot be loaded ({error}). Install zmqnet with pip, or run "
-        "`make` if this is a checkout"
+        f"the compiled part of zmqnet cannot be loaded from {__path__[0]} ({error}). Install "
+        "zmqnet with pip. If that directory is in a checkout, it hides an installed package, so "
+        "start Python elsewhere, or run `make`"
     ) from None
 from ._inbox import Message
 from .log import Log

@@ -28,7 +28,11 @@ Parser = argparse.ArgumentParser
 
 
 def make_parser() -> Parser:
-    parser = Parser("python -m zmqnet")
+    parser = Parser(
+        "python -m zmqnet",
+        description="The tools for services in Python. For status, wait, backup and the other "
+        "tools for replicas, see the separate command `zmqnet`.",
+    )
     subcommands = parser.add_subparsers(metavar="SUBCOMMAND", required=True)
 
     def add(run: typing.Callable[[argparse.Namespace], None], text: str, more: str) -> Parser:
