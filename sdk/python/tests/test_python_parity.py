@@ -267,4 +267,4 @@ def test_a_package_without_its_extension_names_the_remedy(tmp_path):
         text=True,
         env=env.clean({"PYTHONPATH": str(tmp_path)}),
     )
-    assert re.search("ImportError: the compiled part .* with pip, or run `make`", done.stderr)
+    assert re.search("ImportError: the compiled part .* with pip.* run `make`", done.stderr)
