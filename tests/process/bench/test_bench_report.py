@@ -128,12 +128,14 @@ def test_a_baseline_of_broadcasts_is_ahead(write):
     ]
 
 
-def test_postgresql_is_ahead_only_where_it_completes_more_jobs(write):
-    measured = (
-        ("zmqnet", 1, 10),
-        ("PostgreSQL", 1, 30),
-        ("zmqnet", 64, 50),
-        ("PostgreSQL", 64, 40),
+def test_postgresql_is_ahead_only_where_it_completes_more_jobs_or_queries(write):
+    measured = (  # jobs in flight, milliseconds added to each sync, jobs, and queries
+        ("zmqnet", 1, 0, 10, 9),
+        ("PostgreSQL", 1, 0, 30, 8),
+        ("zmqnet", 64, 0, 50, 10),
+        ("PostgreSQL", 64, 0, 40, 20),
+        ("zmqnet", 64, 1, 10, 10),
+        ("PostgreSQL", 64, 1, 40, 90),
     )
     page = write(
         report_logs.jobs,
@@ -143,15 +145,19 @@ def test_postgresql_is_ahead_only_where_it_completes_more_jobs(write):
                 "system": system,
                 "round": 0,
                 "workers": workers,
+                "sync_ms": sync_ms,
                 "rate": rate,
+                "query_rate": query_rate,
                 "median_ms": 1,
                 "version": "15.1",
             }
-            for system, workers, rate in measured
+            for system, workers, sync_ms, rate, query_rate in measured
         ],
     )
     assert leads(page) == [
-        "- PostgreSQL, with 1 in flight: more jobs, by a factor of 3.00 (3.00–3.00)"
+        "- PostgreSQL, with 1 in flight: more jobs, by a factor of 3.00 (3.00–3.00)",
+        "- PostgreSQL, with 64 in flight and 1 ms more per sync: more jobs, by a factor of 4.00 (4.00–4.00)",
+        "- PostgreSQL, with 64 in flight: more queries, by a factor of 2.00 (2.00–2.00)",
     ]
 
 
@@ -166,9 +172,11 @@ def test_a_missing_postgresql_is_named(write, monkeypatch):
 
 @python.unsanitized
 @pytest.mark.limit(180)
-def test_the_load_of_jobs_fits_the_example(tmp_path):
+@pytest.mark.parametrize("sync_ms", logs.JOB_SYNCS_MS)
+def test_the_load_of_jobs_fits_the_example(tmp_path, sync_ms):
     """The load itself fails unless the queue contains every job that the workers have counted."""
-    assert logs.job_queue("zmqnet", 4, 0, tmp_path).keys() == {"rate", "median_ms"}
+    result = logs.job_queue("zmqnet", 4, sync_ms, 0, tmp_path)
+    assert result.keys() == {"rate", "median_ms", "query_rate"}
 
 
 def test_a_failed_run_is_named(write):
