@@ -381,7 +381,7 @@ static void run_in_other_thread(void (*run)(void *), void *run_arg, void *arg)
 {
     struct runner_work work = {run, run_arg};
     (void)arg;
-    uint64_t half_us = sim_world.plan->runner_ms * ZN_MS / 2;
+    uint32_t half_us = (uint32_t)(sim_world.plan->runner_ms * ZN_MS / 2);
     sim_sleep(half_us + sim_random_below(half_us));
     sim_thread_join(sim_thread_start(runner_main, &work));
 }
