@@ -163,7 +163,7 @@ static struct read draw_range(void)
     uint32_t end = sim_one_in(unbounded_one_in) ? keys_n : draw_key_near(k);
     struct read read = scan_of(first, end);
     if (is_prefixed)
-        set_prefix(&read, k - sim_random_below(sim_min(k, 4) + 1));
+        set_prefix(&read, k - sim_random_below((size_t)sim_min(k, 4) + 1));
     return read;
 }
 
