@@ -53,6 +53,12 @@ class Sum:
 
 
 @dataclasses.dataclass
+class Line:
+    item: str
+    n: int
+
+
+@dataclasses.dataclass
 class Shop:
     stock: dict[str, int] = dataclasses.field(default_factory=dict)
 
@@ -64,6 +70,10 @@ class Shop:
     @zmqnet.query
     def left(self, item: str) -> int:
         return self.stock.get(item, 0)
+
+    @zmqnet.query
+    def doubled(self, line: Line) -> Line:
+        return Line(line.item, 2 * line.n)
 
 
 @pytest.fixture(autouse=True)
@@ -130,6 +140,8 @@ def test_a_typed_service_keeps_its_data():
         assert shop.call(Shop.add, "tea", 2) == 2
     with zmqnet.open(Shop, timeout=60) as shop:
         assert shop.call(Shop.left, "tea") == 2
+        # The extension builds these objects, whose layout differs between versions of Python.
+        assert shop.call(Shop.doubled, Line("tea", 2)) == Line("tea", 4)
     assert zmqnet.testing.Sandbox(Shop).call(Shop.add, "tea", 2) == 2
 
 

@@ -79,6 +79,7 @@ enum name {
     HAS_READ_IRREGULAR,
     INT,
     IS_SAFE,
+    INSTANCE_DICT,
     NAMES_N,
 };
 static const char *const spellings[NAMES_N] = {
@@ -95,6 +96,7 @@ static const char *const spellings[NAMES_N] = {
     [HAS_READ_IRREGULAR] = "has_read_irregular",
     [INT] = "int",
     [IS_SAFE] = "is_safe",
+    [INSTANCE_DICT] = "__dict__",
 };
 static PyObject *names[NAMES_N];
 
@@ -264,7 +266,8 @@ static PyObject *build(const struct task *task, PyObject *values, PyObject *unkn
     if (plan->cls == (PyObject *)&PyDict_Type)
         return Py_NewRef(values);
     PyObject *value = CALL(new_object, plan->cls);
-    if (value && PyObject_GenericSetDict(value, values, NULL) != 0)
+    /* After PyObject_GenericSetDict(), Python 3.13 would still read the object's inline values. */
+    if (value && PyObject_GenericSetAttr(value, names[INSTANCE_DICT], values) != 0)
         Py_CLEAR(value);
     return value;
 }
