@@ -266,7 +266,8 @@ static PyObject *build(const struct task *task, PyObject *values, PyObject *unkn
     if (plan->cls == (PyObject *)&PyDict_Type)
         return Py_NewRef(values);
     PyObject *value = CALL(new_object, plan->cls);
-    /* After PyObject_GenericSetDict(), Python 3.13 would still read the object's inline values. */
+    /* Do not use PyObject_GenericSetDict(). On Python 3.13, attribute lookups ignore a dict that
+     * was set that way, so the object would have no attributes. */
     if (value && PyObject_GenericSetAttr(value, names[INSTANCE_DICT], values) != 0)
         Py_CLEAR(value);
     return value;
