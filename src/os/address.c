@@ -21,6 +21,8 @@ uint64_t zn_address_owner(const union zn_address *a)
     const uint8_t *b = a->v6.sin6_addr.s6_addr;
     uint32_t v4 = ntohl(a->v4.sin_addr.s_addr);
     uint64_t network = 0;
+    if (zn_address_is_local(a))
+        return 1ull << 63;
     if (a->any.sa_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr))
         v4 = INADDR_LOOPBACK; /* localhost may mean either */
     else if (a->any.sa_family == AF_INET6)
@@ -52,6 +54,8 @@ int zn_address_parse(const char *text, uint16_t port, union zn_address *out)
 const char *zn_address_text(const union zn_address *a, char *text)
 {
     char host[64], service[8];
+    if (zn_address_is_local(a))
+        return memcpy(text, "local", sizeof "local");
     if (getnameinfo(&a->any, zn_address_bytes(a), host, sizeof host, service, sizeof service,
                     NI_NUMERICHOST | NI_NUMERICSERV) != 0)
         host[0] = service[0] = '\0';

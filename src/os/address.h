@@ -17,10 +17,18 @@ union zn_address {
     struct sockaddr_in6 v6;
 };
 
+/* Returns whether this is an end of a Unix socket (os/local_socket.h). Only the family of such an
+ * address has a meaning. */
+static inline bool zn_address_is_local(const union zn_address *a)
+{
+    return a->any.sa_family == AF_UNIX;
+}
+
 socklen_t zn_address_bytes(const union zn_address *a);
 /* Returns a number that identifies the owner of the address. For IPv6 the owner is the network,
  * because a machine can choose among many addresses in it. The highest bit is set for addresses
- * that are not globally unique: loopback, link-local and unique local addresses. */
+ * that are not globally unique: Unix sockets, and loopback, link-local and unique local
+ * addresses. */
 uint64_t zn_address_owner(const union zn_address *a);
 /* Resolves a host into `out`, best address first. Returns the number of addresses, at most
  * ZN_ADDRESSES_MAX. If `numeric` is set, no name is looked up. Otherwise the call may block for a

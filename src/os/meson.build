@@ -7,6 +7,7 @@ sources = {
   'file.c': ['cold', 'portable'],
   'fork.c': [],
   'fs.c': [],
+  'local_socket.c': ['cold'],
   'memory.c': [],
   'poller.c': [],
   'process.c': ['cold'],

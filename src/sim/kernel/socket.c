@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* os/socket.h on tcp.h, and the resolver of os/address.h. The network is 10.0.0.0/24. */
+/* os/socket.h and os/local_socket.h on tcp.h, and the resolver of os/address.h. The network is
+ * 10.0.0.0/24. */
 #include "os/socket.h"
 
 #include <arpa/inet.h>
@@ -8,10 +9,12 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "os/local_socket.h"
 #include "sim/kernel/tcp.h"
 
 #define FIRST_ADDRESS 0x0a000001u
 #define FIRST_EPHEMERAL_PORT 32768
+#define LOCAL_SOCKET_PORT 1
 #define DNS_US (2 * ZN_MS)
 #define SHORT_IO_ONE_IN 8
 
@@ -117,6 +120,8 @@ int zn_socket_accept(int fd, union zn_address *from)
     listener->backlog = s->backlog;
     s->backlog = NULL;
     address_set(from, s->remote, s->remote_port);
+    if (listener->port == LOCAL_SOCKET_PORT)
+        from->any.sa_family = AF_UNIX;
     return sim_descriptor_install(&s->descriptor, &socket_type);
 }
 
@@ -150,6 +155,41 @@ int zn_socket_addresses(int fd, union zn_address *here, union zn_address *there)
     address_set(here, s->machine, s->port);
     address_set(there, s->remote, s->remote_port);
     return 0;
+}
+
+/* ---- the local socket ---- */
+
+/* A machine runs a single process, so its local sockets are reached from other machines, as if SSH
+ * forwarded them. They share a port, and have no file. */
+int zn_local_socket_listen(int dir, const char *path)
+{
+    (void)dir;
+    (void)path;
+    int fd = zn_socket_open(AF_INET);
+    if (fd >= 0) {
+        socket_of(fd)->port = LOCAL_SOCKET_PORT;
+        socket_of(fd)->state = SIM_TCP_LISTENING;
+    }
+    return fd;
+}
+
+void zn_local_socket_remove(int dir) { (void)dir; }
+
+/* The path is a slash and the name of the machine. */
+int zn_local_socket_connect(const char *path)
+{
+    for (unsigned i = 0; sim_machine_at(i); i++) {
+        const struct sim_machine *machine = sim_machine_at(i);
+        if (strcmp(machine->name, path + 1) != 0 || !sim_tcp_listener(machine, LOCAL_SOCKET_PORT))
+            continue;
+        union zn_address to;
+        address_set(&to, machine, LOCAL_SOCKET_PORT);
+        int fd = zn_socket_open(AF_INET);
+        if (fd >= 0)
+            (void)zn_socket_connect(fd, &to);
+        return fd;
+    }
+    return sim_errno(ENOENT);
 }
 
 /* ---- bytes ---- */
