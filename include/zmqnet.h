@@ -656,6 +656,16 @@ struct zmqnet_options {
      * node's replicated logs together. 0 selects ZMQNET_STOP_SNAPSHOT_MS, and ZMQNET_NO_SNAPSHOT
      * disables these snapshots. */
     uint32_t stop_snapshot_ms;
+    /* For a client, the data directory of a replica on this machine, or NULL. The client connects
+     * to the Unix socket in that directory, which admits only users who may write there. It then
+     * has ZMQNET_RIGHT_OPERATE. The directory of a service in Python or Node.js is accepted too. */
+    const char *data_dir;
+    /* The name of the replica in `data_dir`, or NULL.
+     * If it is set, the client reaches the other replicas over the network, with `key`, and so
+     * keeps working while the local replica is down. This suits the workers of a server.
+     * If it is NULL, the local replica relays the client's connections to the other replicas. The
+     * client then never uses the network, and ignores `key`. This suits tools. */
+    const char *local_replica;
 };
 
 #define ZMQNET_STOP_SNAPSHOT_MS 10000
@@ -664,15 +674,18 @@ struct zmqnet_options {
 /* Open a node, which is either a replica or a client. A replica starts listening immediately, but a
  * node accepts and makes connections only after zmqnet_start() or during zmqnet_process().
  * node       on success, receives the node. Free it with zmqnet_close().
- * peers      the peers file, which must not be NULL. The node keeps its own reference.
+ * peers      the peers file. The node keeps its own reference. It may be NULL for a client with
+ *            options.data_dir, which then asks the replica in that directory for its peers file.
  * options    NULL or a zeroed struct opens a client with the default options. Strings are copied.
  * diag       on failure, receives the problem and its remedy. May be NULL.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESYSTEM, ZMQNET_ENOMEM, or:
  * ZMQNET_ENOPEER    the peers file does not list options.name or options.via
  * ZMQNET_ESECURITY  options.key is unusable, or the peers file lists a different key for this
- *                   replica
+ *                   replica; or `peers` is NULL, and this user may not write to options.data_dir
  * ZMQNET_ENOFILE    the limit on file descriptors is too low
- * Any thread. Blocks only to read options.key.
+ * ZMQNET_ECONFIG    `peers` is NULL, and options.data_dir does not exist
+ * ZMQNET_ENEVERSENT `peers` is NULL, and no replica answers in options.data_dir
+ * Any thread. Blocks to read options.key, and for at most 5 s if `peers` is NULL.
  *
  * File descriptors. Connections from clients may use half of the soft limit RLIMIT_NOFILE. The
  * library never changes that limit, but the program may raise it before this call.

@@ -18,7 +18,7 @@
 
 /* The size of each public struct in release 0.4. The functions of the symbol version ZMQNET_0.4
  * assume this size if the caller leaves the struct's `size` member 0. */
-#define ZN_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_options, stop_snapshot_ms)
+#define ZN_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_options, local_replica)
 #define ZN_CHANNEL_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_channel_options, arg)
 #define ZN_CALLBACKS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_callbacks, arg)
 #define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)

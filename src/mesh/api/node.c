@@ -9,6 +9,7 @@
 #include "base/errors.h"
 #include "mesh/loop/limits.h"
 #include "mesh/loop/node.h"
+#include "mesh/transport/local.h"
 #include "os/thread.h"
 
 #define LOG_GRACE_MS 100 /* for the last answers of a replicated log */
@@ -20,12 +21,23 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
     struct zmqnet_diag unread;
     struct zmqnet_diag *d = diag ? diag : &unread;
     *d = (struct zmqnet_diag){0};
-    if (!node || !peers)
-        return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node and peers must not be NULL");
+    if (!node)
+        return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node must not be NULL");
     *node = NULL;
     if (zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_4) != 0)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: " ZN_ABI_PROBLEM);
-    return zn_node_open(node, peers, &own, d);
+    if (peers)
+        return zn_node_open(node, peers, &own, d);
+    if (!own.data_dir || own.name)
+        return zn_error_set(d, ZMQNET_EINVAL,
+                            "zmqnet_open: peers must not be NULL, except for a client with "
+                            "options.data_dir");
+    struct zn_local_replica replica;
+    int rc = zn_local_ask(own.data_dir, &replica, d);
+    if (rc == 0)
+        rc = zn_node_open(node, replica.peers, &own, d);
+    zmqnet_peers_free(&replica.peers);
+    return rc;
 }
 
 int zmqnet_open_channel(zmqnet_node *node, unsigned channel,

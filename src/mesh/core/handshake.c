@@ -87,6 +87,13 @@ static enum zmqnet_cause refusal_of(int code)
     }
 }
 
+/* A replica that relays for a client may report any cause. */
+static bool is_relayed_cause(const struct zn_mesh *m, const struct zn_msg *msg)
+{
+    return zn_is_client(m) && (msg->abilities & ZN_ABILITY_RELAYS) && msg->code > 0 &&
+           msg->code <= ZMQNET_CAUSE_LARGE_LOST;
+}
+
 enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
                                      bool is_answer)
 {
@@ -96,7 +103,7 @@ enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const st
     if (mesh != 0 && msg->mesh_hash != 0 && msg->mesh_hash != mesh)
         return ZMQNET_CAUSE_MESH;
     if (is_answer && msg->code != 0)
-        return refusal_of(msg->code);
+        return is_relayed_cause(m, msg) ? (enum zmqnet_cause)msg->code : refusal_of(msg->code);
     if (is_answer && strcmp(msg->sender, m->peers[peer].name) != 0)
         return ZMQNET_CAUSE_NAME;
     if (!is_answer && msg->target[0] != '\0' && strcmp(msg->target, m->self_name) != 0)

@@ -359,6 +359,8 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
 uint64_t zn_mesh_peer_incarnation(const struct zn_mesh *m, int peer);
 zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer);
+/* Returns why the peer is not up. */
+enum zmqnet_cause zn_mesh_peer_cause(const struct zn_mesh *m, int peer);
 /* Returns whether the peer is connected and has the same peers file as this node. */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
 /* Returns true if the peer is connected, but has not reported its peers file since our last reload.

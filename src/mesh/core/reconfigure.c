@@ -49,6 +49,11 @@ zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer)
     return m->link_connections[peer];
 }
 
+enum zmqnet_cause zn_mesh_peer_cause(const struct zn_mesh *m, int peer)
+{
+    return m->peers[peer].cause;
+}
+
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer)
 {
     return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == m->peer_file->hash;

@@ -236,7 +236,7 @@ void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct
 
 static bool may_operate(const struct zn_principal *who)
 {
-    if (who->proof == ZN_PROOF_CLIENT)
+    if (who->proof == ZN_PROOF_CLIENT || who->proof == ZN_PROOF_LOCAL)
         return who->may >= ZMQNET_RIGHT_OPERATE;
     return who->proof != ZN_PROOF_MISSING;
 }
@@ -480,6 +480,7 @@ static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *wh
     switch (who->proof) {
     case ZN_PROOF_NONE: return true;
     case ZN_PROOF_MISSING: return !msg->reload;
+    case ZN_PROOF_LOCAL:
     case ZN_PROOF_CLIENT: return client_may(who->may, msg);
     case ZN_PROOF_REPLICA:
         if (zn_is_unlisted(m, who->index) && !unlisted_may(msg))

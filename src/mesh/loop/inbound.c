@@ -51,6 +51,9 @@ static bool reassemble(zmqnet_node *node, struct zn_event *event)
 static void dispatch(zmqnet_node *node, const struct zn_event *event)
 {
     zn_connection from = zn_return_connection(event->from);
+    if (event->type == ZN_EV_MSG && event->principal.proof == ZN_PROOF_LOCAL &&
+        zn_relay_from_client(node, event->from, event->msg))
+        return;
     if (event->type == ZN_EV_BAD)
         zn_long_polls_lose_message(node, from);
     if (event->type == ZN_EV_MSG && zn_long_polls_receive(node, from, event->msg))
@@ -64,6 +67,8 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
 {
     zmqnet_node *node = arg;
     struct zn_msg msg;
+    if (node->relays.n > 0 && zn_relay_from_peer(node, zn_return_connection(from), bytes, n))
+        return true;
     enum zn_refusal error = zn_wire_read(node->decoder, bytes, n, &msg);
     struct zn_event event = {
         .type = ZN_EV_MSG,
@@ -84,7 +89,11 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
     return error == ZN_REFUSED_NOT;
 }
 
-static void event(void *arg, const struct zn_event *event) { zn_node_step(arg, event); }
+static void event(void *arg, const struct zn_event *event)
+{
+    if (!zn_relay_event(arg, event))
+        zn_node_step(arg, event);
+}
 
 struct zn_transport_sink zn_node_sink(zmqnet_node *node)
 {

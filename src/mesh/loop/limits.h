@@ -46,6 +46,9 @@
 /* How long a client uses a remembered committed index. The time is short, because an append whose
  * index is older than all client sessions ends with an unknown outcome. */
 #define ZN_HEARD_INDEX_US (2 * ZN_SECOND)
+/* The most connections that a replica relays from its local socket to other replicas. A tool needs
+ * one for each other replica. */
+#define ZN_RELAYS_MAX 256
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */
 #define ZN_SIZE_HELD_QUERIES ZN_SCALED(ZN_HELD_BYTES_MAX, 3)

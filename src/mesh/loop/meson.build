@@ -12,6 +12,7 @@ sources = {
   'outbound.c': [],
   'post.c': [],
   'queue.c': [],
+  'relay.c': [],
   'results.c': [],
   'update.c': ['cold'],
 }

@@ -83,8 +83,8 @@ struct zn_module {
 int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
                           const struct zn_contact *contact, const struct zmqnet_options *options,
                           struct zmqnet_diag *diag);
-/* Like zmqnet_open(), but opens another client with the current peers file and key of `client`. The
- * new client also inherits `via`, unless `options` sets it. Any thread. */
+/* Like zmqnet_open(), but opens another client with the current peers file, the key and the local
+ * socket of `client`. The new client also inherits `via`, unless `options` sets it. Any thread. */
 int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag);
 /* Whether a client is tied to one replica by options.via. Any thread. */
@@ -96,6 +96,10 @@ struct zn_contact zn_node_contact(const zmqnet_node *node, int peer);
 /* Reports load other than the node's messages and calls, so that the node does not count as
  * idle. */
 void zn_node_add_load(zmqnet_node *node, size_t bytes);
+
+/* Takes over the listening socket of a data directory. Must be called before the node runs, and at
+ * most once for each log. */
+void zn_node_add_local_socket(zmqnet_node *node, int fd);
 
 /* Returns the address of the node's module pointer. The pointer is NULL until a module is
  * installed, which must happen before the node runs. */

@@ -13,8 +13,10 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/errors.h"
@@ -26,6 +28,7 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/fork.h"
+#include "os/fs.h"
 #include "os/memory.h"
 #include "os/poller.h"
 #include "os/thread.h"
@@ -76,6 +79,8 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
 {
     int self = zmqnet_peers_find(peers, node->name);
     *keys = NULL;
+    if (node->data_dir && !*node->local_replica) /* it never uses the network */
+        return 0;
     if (!path && peers->security != ZMQNET_SECURITY_REQUIRED)
         return 0;
     if (!path)
@@ -103,6 +108,8 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .keys = node->keys,
         .self = node->self,
         .listen = listen,
+        .data_dir = node->data_dir,
+        .local_replica = *node->local_replica ? node->local_replica : NULL,
         /* The mesh answers a message above message_max with an error. */
         .frame_max = ZN_CLIENT_MESSAGE_MAX_MAX + ZN_BODY_OVERHEAD,
         .clients_max = connections_max(2, ZN_CLIENTS_MAX),
@@ -175,6 +182,8 @@ static void components_close(zmqnet_node *node)
     free(node->out.at);
     node->out.at = NULL;
     zn_transport_close(&node->transport);
+    free(node->relays.at);
+    node->relays = (struct zn_relays){0};
     free(node->decoder);
     zn_commands_close(&node->commands);
 }
@@ -191,11 +200,41 @@ static int find_name(const zmqnet_peers *peers, const char *option, const char *
         name, option, zmqnet_peers_get(peers, 0)->name);
 }
 
+/* The program may change its working directory, and the data directory may not exist yet. */
+static int read_data_dir(zmqnet_node *node, const struct zmqnet_options *o,
+                         struct zmqnet_diag *diag)
+{
+    char here[PATH_MAX] = "";
+    if (!o->data_dir && !o->local_replica)
+        return 0;
+    if (o->name || !o->data_dir || !*o->data_dir)
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the local socket is only for clients, and requires the path of a data "
+                            "directory");
+    if (o->local_replica && (!*o->local_replica || strlen(o->local_replica) > ZN_NAME_MAX))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the name of the local replica must have 1 to %d characters",
+                            ZN_NAME_MAX);
+    if (*o->data_dir != '/' && !zn_fs_realpath(".", here))
+        return zn_error_set_for_path(
+            diag, ZMQNET_ESYSTEM, o->data_dir,
+            ": the working directory is unknown (%s). Use an absolute path", strerror(errno));
+    if (asprintf(&node->data_dir, "%s%s%s", here, *here ? "/" : "", o->data_dir) < 0) {
+        node->data_dir = NULL;
+        return zn_error_set(diag, ZMQNET_ENOMEM, "cannot open the node: out of memory");
+    }
+    if (o->local_replica)
+        stpcpy(node->local_replica, o->local_replica);
+    return 0;
+}
+
 static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struct zmqnet_diag *diag)
 {
     int rc = find_name(node->peers, "name", o->name, &node->self, diag);
     if (rc == 0)
         rc = find_name(node->peers, "via", o->via, &node->via, diag);
+    if (rc == 0)
+        rc = read_data_dir(node, o, diag);
     if (rc != 0)
         return rc;
     snprintf(node->name, sizeof node->name, "%s", o->name ? o->name : "");
@@ -310,6 +349,8 @@ int zn_node_open_sibling(zmqnet_node **out, zmqnet_node *client, struct zmqnet_o
     assert(client->self < 0);
     if (!options.via && client->via >= 0)
         options.via = client->via_name;
+    options.data_dir = client->data_dir;
+    options.local_replica = *client->local_replica ? client->local_replica : NULL;
     zn_mutex_lock(&client->lock);
     const zmqnet_peers *file = zn_peers_ref(client->file);
     bool has_keys = client->keys != NULL;
@@ -341,6 +382,11 @@ struct zn_contact zn_node_contact(const zmqnet_node *node, int peer)
 {
     assert(peer >= 0);
     return zn_contact_from_peers(node->peers, peer);
+}
+
+void zn_node_add_local_socket(zmqnet_node *node, int fd)
+{
+    zn_transport_add_local_socket(node->transport, fd);
 }
 
 const struct zn_module **zn_node_module(zmqnet_node *node) { return &node->module; }
@@ -601,6 +647,7 @@ void zn_node_free(zmqnet_node **handle)
     zn_peers_drop(&node->file);
     zn_index_free(&node->heard_by_key);
     free(node->heard);
+    free(node->data_dir);
     zn_peers_drop(&node->pinned);
     pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);

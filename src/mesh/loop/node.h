@@ -8,6 +8,7 @@
  *   node.c           open and close; the order of acquiring and releasing
  *   loop.c           the turn: clock, sockets, commands, timers, flush; the thread; shutdown
  *   inbound.c        bytes -> messages -> events of the mesh
+ *   relay.c          serves clients of the local socket that have no peers file and no key
  *   update.c         reloading the peers file and the keys
  *   post.c           messages of the replicated log
  *   outbound.c       steps of the mesh; its actions -> bytes -> connections; running the handler
@@ -40,6 +41,7 @@
 #include "mesh/loop/long_polls.h"
 #include "mesh/loop/module.h"
 #include "mesh/loop/queue.h"
+#include "mesh/loop/relay.h"
 #include "mesh/peers/revoked.h"
 #include "mesh/transport/transport.h"
 #include "mesh/wire/codec.h"
@@ -109,6 +111,8 @@ struct zmqnet_node {
     int via;
     /* A client's only coordinator, from options.via; "": any replica may coordinate. */
     char via_name[ZN_NAME_MAX + 1];
+    char *data_dir;                      /* a client's options.data_dir, made absolute; or NULL */
+    char local_replica[ZN_NAME_MAX + 1]; /* from options.local_replica; "": none */
     uint64_t memory_bytes;
     struct zn_scale scale;
     size_t message_max;
@@ -186,6 +190,7 @@ struct zmqnet_node {
     bool pinned_due;            /* `pinned` has not been passed to the mesh yet */
     struct zn_post post;
     struct zn_long_polls long_polls;
+    struct zn_relays relays;
     struct zn_burst burst;
     struct zn_revoked revoked;
     struct {

@@ -18,7 +18,7 @@ static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diagn
                            "the peers file exceeds the limit of %u bytes", ZN_PEERS_FILE_MAX);
         return ZMQNET_ECONFIG;
     }
-    zmqnet_peers *peers = calloc(1, sizeof *peers);
+    zmqnet_peers *peers = calloc(1, sizeof *peers + n);
     if (!peers)
         return ZMQNET_ENOMEM;
     int rc = zn_peers_read(text, n, peers, diags);
@@ -26,6 +26,8 @@ static int parse(const char *text, size_t n, zmqnet_peers **out, struct zn_diagn
         free(peers);
         return rc;
     }
+    peers->text = memcpy(peers + 1, text, n);
+    peers->text_bytes = n;
     zn_peers_complete(peers);
     *out = peers;
     return 0;
@@ -51,8 +53,8 @@ int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat
         return 0;
     }
     if (error == ENOENT || error == ENOTDIR)
-        remedy = "Give the path of a peers file, or create one. A service that was opened without "
-                 "a peers file writes peers.json into its own directory";
+        remedy = "Give the path of a peers file, or create one. On a replica's own machine, a "
+                 "tool can use the data directory instead (--data DIR)";
     if (error == EACCES || error == EPERM)
         remedy = "Make the file readable by this user";
     if (error == EMFILE || error == ENFILE)

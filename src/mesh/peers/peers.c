@@ -179,6 +179,8 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
     memcpy(&placed->refs + 1, &file->refs + 1, sizeof *placed - sizeof placed->refs);
     atomic_init(&placed->refs, 1);
     memset(placed->replicas, 0, sizeof placed->replicas);
+    placed->text = NULL;
+    placed->text_bytes = 0;
     placed->n = 0;
     for (size_t i = 0; i < file->n; i++) {
         placed->sorted[i] = slots[file->sorted[i]];

@@ -71,6 +71,9 @@ enum zn_proof {
     ZN_PROOF_MISSING, /* no key, during a migration to keys */
     ZN_PROOF_REPLICA,
     ZN_PROOF_CLIENT,
+    /* No key is needed, because the other side may write to the data directory: it has connected to
+     * the local socket. It is a client with the rights in `may`. */
+    ZN_PROOF_LOCAL,
 };
 
 /* A bit in an owner number. It marks an address that is not globally unique, such as a loopback
@@ -111,6 +114,10 @@ struct zmqnet_peers {
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
     size_t logs_n;
     struct zn_peers_log logs[ZN_RAFT_LOGS_MAX]; /* sorted by name, in byte order */
+    /* The JSON that was parsed, in the same allocation. It is empty unless this is a file as
+     * read. */
+    const char *text;
+    size_t text_bytes;
 };
 
 /* Derives endpoints, name order and hashes from the parsed values, and sets one reference. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* One TCP connection. */
+/* One connection, over TCP or a local socket. */
 #ifndef ZN_MESH_TRANSPORT_CONNECTION_H
 #define ZN_MESH_TRANSPORT_CONNECTION_H
 

@@ -11,6 +11,10 @@
  * If the lookup fails or is slow, the round takes the addresses that it knows (serve-stale, RFC
  * 8767). They never expire, since the name service may itself depend on this mesh. If one has gone
  * to another replica, the handshake finds that out.
+ *
+ * A client with a data directory tries the local socket before each step on the network. If the
+ * client names its local replica, it uses the socket only for that replica, and uses the network
+ * while the socket is missing. Otherwise it uses the socket for every peer, and never the network.
  */
 #include "mesh/transport/dialer.h"
 
@@ -25,6 +29,7 @@
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
 #include "mesh/transport/limits.h"
+#include "mesh/transport/local.h"
 #include "mesh/transport/security.h"
 #include "os/poller.h"
 #include "os/socket.h"
@@ -39,10 +44,11 @@ static void arm(struct zn_transport *t, struct zn_dialer *d, uint64_t in_us)
 }
 
 /* With 25 % jitter, so that two replicas do not dial in lockstep. Without a route nothing is sent,
- * so attempts are cheap and may be frequent. */
+ * so attempts are cheap and may be frequent. So are attempts on this machine. */
 static void back_off(struct zn_transport *t, struct zn_dialer *d)
 {
-    uint64_t last_us = d->cause == ZMQNET_CAUSE_UNREACHABLE ? SHORT_LAST_US : ZN_BACKOFF_LAST_US;
+    bool is_cheap = d->cause == ZMQNET_CAUSE_UNREACHABLE || d->was_local;
+    uint64_t last_us = is_cheap ? SHORT_LAST_US : ZN_BACKOFF_LAST_US;
     uint64_t us = d->backoff_us < last_us ? d->backoff_us : last_us;
     uint64_t next_us = us ? 2 * us : ZN_BACKOFF_FIRST_US;
     d->backoff_us = next_us < last_us ? next_us : last_us;
@@ -153,6 +159,40 @@ static void try_next(struct zn_transport *t, struct zn_dialer *d, int peer)
     }
 }
 
+/* ---- the local socket ---- */
+
+static bool uses_network(const struct zn_transport *t)
+{
+    return !t->config.data_dir || t->config.local_replica;
+}
+
+static bool uses_local_socket(const struct zn_transport *t, int peer)
+{
+    const char *name = t->config.peers->replicas[peer].owner.name;
+    return t->config.data_dir && (!uses_network(t) || strcmp(name, t->config.local_replica) == 0);
+}
+
+/* Returns true if the local socket has accepted a connection, which replaces all other attempts. */
+static bool try_local_socket(struct zn_transport *t, struct zn_dialer *d, int peer)
+{
+    static const union zn_address local = {.any.sa_family = AF_UNIX};
+    int fd = uses_local_socket(t, peer) ? zn_local_connect(t->config.data_dir) : -1;
+    if (fd < 0)
+        return false;
+    cancel_attempts(t, d, peer);
+    struct zn_conn *c = zn_conn_open(t, fd, peer, &local);
+    if (!c)
+        return false;
+    zn_security_begin(t, c, NULL);
+    zn_dialer_end_lookup(t, d);
+    zn_timer_clear(&t->timers, &d->timer);
+    d->state = ZN_DIALER_TRYING;
+    d->round_us = t->now_us;
+    d->attempts++;
+    d->was_local = true;
+    return true;
+}
+
 /* ---- the addresses of a peer ---- */
 
 static bool is_known(const struct zn_dialer *d, const union zn_address *a)
@@ -198,7 +238,7 @@ static bool resolve(struct zn_transport *t, struct zn_dialer *d, int peer)
 void zn_dialer_prefetch(struct zn_transport *t, int peer)
 {
     struct zn_dialer *d = &t->dialers[peer];
-    if (d->state == ZN_DIALER_IDLE && t->config.peers->replicas[peer].shown.name)
+    if (d->state == ZN_DIALER_IDLE && t->config.peers->replicas[peer].shown.name && uses_network(t))
         resolve(t, d, peer);
 }
 
@@ -234,13 +274,17 @@ static void begin_round(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     bool is_overdue = d->lookup_fd >= 0; /* it began before this round */
     d->round_us = t->now_us;
-    if (resolve(t, d, peer)) {
+    if (!uses_network(t)) {
+        d->cause = ZMQNET_CAUSE_REFUSED;
+        snprintf(d->address, sizeof d->address, "%s", t->config.data_dir);
+        round_failed(t, d, peer);
+    } else if (resolve(t, d, peer)) {
         begin_attempts(t, d, peer);
     } else if (d->lookup_fd < 0 || (is_overdue && d->addresses_n > 0)) {
         unresolved(t, d, peer);
     } else {
         d->state = ZN_DIALER_LOOKUP;
-        arm(t, d, d->addresses_n > 0 ? ZN_NEXT_ADDRESS_US : ZN_LOOKUP_US);
+        arm(t, d, d->addresses_n > 0 || d->was_local ? ZN_NEXT_ADDRESS_US : ZN_LOOKUP_US);
     }
 }
 
@@ -271,6 +315,8 @@ void zn_dialer_resolved(struct zn_transport *t, int peer)
 void zn_dialer_timer(struct zn_transport *t, int peer)
 {
     struct zn_dialer *d = &t->dialers[peer];
+    if (d->state != ZN_DIALER_IDLE && try_local_socket(t, d, peer))
+        return;
     switch (d->state) {
     case ZN_DIALER_BACKOFF: begin_round(t, d, peer); break;
     case ZN_DIALER_LOOKUP: unresolved(t, d, peer); break;
@@ -286,6 +332,7 @@ static void attempt_failed(struct zn_transport *t, struct zn_conn *c, enum zmqne
     assert(zn_conn_is_dial_attempt(c));
     struct zn_dialer *d = &t->dialers[c->peer];
     int peer = c->peer;
+    bool is_local = zn_address_is_local(&c->address);
     d->cause = cause;
     zn_address_text(&c->address, d->address);
     assert(d->attempts > 0);
@@ -294,7 +341,9 @@ static void attempt_failed(struct zn_transport *t, struct zn_conn *c, enum zmqne
     zn_conn_close(t, c);
     if (d->state != ZN_DIALER_TRYING)
         return;
-    if (!d->silent || d->attempts == 0) {
+    if (is_local) {
+        round_failed(t, d, peer);
+    } else if (!d->silent || d->attempts == 0) {
         try_next(t, d, peer);
     } else if (t->now_us - d->round_us >= ZN_CONNECT_US) {
         begin_round(t, d, peer);
@@ -342,7 +391,14 @@ void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c)
     struct zn_dialer *d = &t->dialers[c->peer];
     assert(d->attempts > 0);
     d->attempts--;
-    d->worked = c->address;
+    if (!zn_address_is_local(&c->address)) {
+        d->worked = c->address;
+        /* A replica opens its port before its data directory, and answers after both. */
+        if (try_local_socket(t, d, c->peer)) {
+            zn_conn_close(t, c);
+            return;
+        }
+    }
     zn_transport_undial(t, c->peer);
     zn_sink_emit(
         t, (struct zn_event){.type = ZN_EV_DIALLED, .peer = c->peer, .connection = c->number});
@@ -358,6 +414,7 @@ void zn_dialer_relocated(struct zn_transport *t, int peer, const struct zmqnet_r
         set_port(&d->worked, r->port);
     } else {
         d->addresses_n = 0;
+        d->was_local = false;
         d->worked.any.sa_family = AF_UNSPEC;
     }
     zn_dialer_end_lookup(t, d);
@@ -391,6 +448,15 @@ void zn_transport_dial(struct zn_transport *t, int peer, bool at_once)
     if (!at_once || (d->state != ZN_DIALER_BACKOFF && t->now_us - d->round_us < STALE_US))
         return;
     cancel_attempts(t, d, peer);
+    d->state = ZN_DIALER_BACKOFF;
+    arm(t, d, 0);
+}
+
+void zn_transport_dial_another(struct zn_transport *t, int peer)
+{
+    struct zn_dialer *d = &t->dialers[peer];
+    if (d->state != ZN_DIALER_IDLE)
+        return;
     d->state = ZN_DIALER_BACKOFF;
     arm(t, d, 0);
 }

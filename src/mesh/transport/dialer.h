@@ -28,6 +28,8 @@ struct zn_dialer {
      * addresses. */
     union zn_address addresses[ZN_ADDRESSES_MAX];
     union zn_address worked; /* the address of the last successful dial; AF_UNSPEC: none */
+    /* The peer has been reached through the local socket, so it will probably be back there. */
+    bool was_local;
     /* The name service did not answer, so this round uses the previous addresses. */
     bool is_stale;
     /* addresses_n is the length of `addresses`. `next` numbers the next attempt of the round: it

@@ -9,6 +9,7 @@
  *   send.c        from a message to the bytes of a connection; backpressure
  *   listener.c    listening sockets; accepting
  *   dialer.c      connecting to peers
+ *   local.c       connecting to a local socket; asking its replica for the peers file
  *   mtu_probe.c   whether a path still loses large packets
  *   security.c    authenticates connections by their keys
  *   connection.c  the life cycle, role and memory of a connection
@@ -70,6 +71,9 @@ struct zn_transport {
     struct zn_listeners listeners;
     /* Listeners at our address in the next peers file; epoll does not watch them yet. */
     struct zn_listeners next;
+    /* The listening local sockets, one for each data directory. Their numbers as listeners begin at
+     * ZN_LISTENERS_MAX. */
+    int local_fds[ZN_RAFT_LOGS_MAX], locals_n;
     /* Resumes accepting after a pause. Its tag is slots_max + ZN_REPLICAS_MAX. */
     struct zn_timer listen_timer;
 

@@ -48,6 +48,8 @@
 #define ZN_MTU_PROBE_US (5 * ZN_SECOND)
 /* The timeout of a dial attempt. It applies to the TCP connect, and again to the ZMTP handshake. */
 #define ZN_CONNECT_US (2 * ZN_SECOND)
+/* How long a client without a peers file waits for the local replica to send that file. */
+#define ZN_LOCAL_ASK_US (5 * ZN_SECOND)
 /* If a timer fires later than this after its deadline, the machine is considered to have
  * stalled. */
 #define ZN_STALL_US (100 * ZN_MS)

@@ -133,11 +133,18 @@ int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
     return failed(diag, self, &at[bad], error);
 }
 
+static void close_network(struct zn_transport *t)
+{
+    zn_timer_clear(&t->timers, &t->listen_timer);
+    zn_listener_watch(t, false);
+    close_all(&t->listeners);
+}
+
 void zn_listener_change(struct zn_transport *t)
 {
     if (t->next.n == 0)
         return;
-    zn_listener_close(t);
+    close_network(t);
     t->listeners = t->next;
     t->next = (struct zn_listeners){0};
     if (t->epoll_fd >= 0) {
@@ -167,15 +174,32 @@ void zn_transport_cancel_rebind(struct zn_transport *t) { close_all(&t->next); }
 
 bool zn_transport_is_local(const struct zn_transport *t) { return !t->listeners.open; }
 
+void zn_transport_add_local_socket(struct zn_transport *t, int fd)
+{
+    assert(t->epoll_fd < 0 && t->locals_n < ZN_RAFT_LOGS_MAX);
+    t->local_fds[t->locals_n++] = fd;
+    zn_fd_set_clofork(fd, false); /* the program may yet become a daemon */
+}
+
+static int fd_of(const struct zn_transport *t, int i)
+{
+    return i < ZN_LISTENERS_MAX ? t->listeners.fds[i] : t->local_fds[i - ZN_LISTENERS_MAX];
+}
+
+static bool watch_one(struct zn_transport *t, int i, bool watch)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_listener(t, i)};
+    int operation = watch ? EPOLL_CTL_ADD : EPOLL_CTL_DEL;
+    return zn_poller_control(t->epoll_fd, operation, fd_of(t, i), &event) == 0;
+}
+
 bool zn_listener_watch(struct zn_transport *t, bool watch)
 {
     bool done = true;
-    for (int i = 0; i < t->listeners.n; i++) {
-        struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_listener(t, i)};
-        int rc = zn_poller_control(t->epoll_fd, watch ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
-                                   t->listeners.fds[i], &event);
-        done = done && rc == 0;
-    }
+    for (int i = 0; i < t->listeners.n; i++)
+        done &= watch_one(t, i, watch);
+    for (int i = 0; i < t->locals_n; i++)
+        done &= watch_one(t, ZN_LISTENERS_MAX + i, watch);
     return done;
 }
 
@@ -214,7 +238,7 @@ void zn_listener_accept(struct zn_transport *t, int i)
 {
     for (int n = 0; n < ZN_ACCEPTS_MAX; n++) {
         union zn_address from = {0};
-        int fd = zn_socket_accept(t->listeners.fds[i], &from);
+        int fd = zn_socket_accept(fd_of(t, i), &from);
         if (fd < 0) {
             if (errno == EAGAIN || errno == ECONNABORTED || errno == EINTR)
                 return;
@@ -233,7 +257,7 @@ void zn_listener_accept(struct zn_transport *t, int i)
 
 void zn_listener_close(struct zn_transport *t)
 {
-    zn_timer_clear(&t->timers, &t->listen_timer);
-    zn_listener_watch(t, false);
-    close_all(&t->listeners);
+    close_network(t);
+    while (t->locals_n > 0)
+        zn_socket_close(t->local_fds[--t->locals_n]);
 }

@@ -17,6 +17,7 @@ int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
 /* If zn_transport_rebind() has opened new listeners, closes the old listeners and accepts on the
  * new ones. */
 void zn_listener_change(struct zn_transport *t);
+/* Closes all listeners, including the local sockets. */
 void zn_listener_close(struct zn_transport *t);
 /* Starts or stops accepting. Returns false if epoll fails. */
 bool zn_listener_watch(struct zn_transport *t, bool watch);

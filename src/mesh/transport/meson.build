@@ -7,6 +7,7 @@ sources = {
   'envelope.c': [],
   'flow.c': [],
   'listener.c': ['cold'],
+  'local.c': ['cold'],
   'mtu_probe.c': ['cold'],
   'output.c': [],
   'receive.c': [],

@@ -6,6 +6,8 @@
  * rotating its key. While the mesh does not require keys, it is dialled without one when all
  * attempts with keys have failed. An attacker on the network can force this downgrade, so only
  * "required" protects.
+ *
+ * A local socket uses no keys. The permissions of its file decide who may connect.
  */
 #include "mesh/transport/security.h"
 
@@ -30,7 +32,7 @@ void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t 
 {
     bool dialer = c->peer >= 0;
     bool required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
-    bool keyed = dialer ? their_key != NULL : t->config.keys != NULL;
+    bool keyed = dialer ? their_key != NULL : t->config.keys && !zn_address_is_local(&c->address);
     c->zmtp = (struct zn_zmtp){
         .dialer = dialer,
         .accepted = {keyed ? &zn_mechanism_curve : &zn_mechanism_null},
@@ -48,7 +50,11 @@ static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
 {
     uint64_t origin = c->principal.origin;
     const uint8_t *key = is_keyed(c) ? c->curve.their_key : NULL;
-    bool known = zn_peers_owner(t->config.peers, key, &c->principal);
+    bool known = true;
+    if (zn_address_is_local(&c->address))
+        c->principal = (struct zn_principal){.proof = ZN_PROOF_LOCAL, .may = ZMQNET_RIGHT_OPERATE};
+    else
+        known = zn_peers_owner(t->config.peers, key, &c->principal);
     if (!is_keyed(c))
         c->principal.owner = zn_address_owner(&c->address);
     c->principal.origin = origin;

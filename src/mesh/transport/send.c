@@ -92,7 +92,7 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes)
     zn_zmtp_frame_write(&c->zmtp, out, bytes, 0);
     zn_output_add(&c->output, frame);
     zn_conn_dirty(t, c);
-    if (bytes > ZN_CHUNK_BYTES_MAX) /* turns pacing on */
+    if (bytes > ZN_CHUNK_BYTES_MAX && !zn_address_is_local(&c->address)) /* turns pacing on */
         zn_conn_chunks(c);
     if (c->zmtp.clear || c->output.waiting < ZN_SEALED_BYTES)
         return;

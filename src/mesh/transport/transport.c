@@ -90,6 +90,8 @@ void zn_transport_close_on_fork(struct zn_transport *t)
 {
     for (int i = 0; i < t->listeners.n; i++)
         zn_fd_set_clofork(t->listeners.fds[i], true);
+    for (int i = 0; i < t->locals_n; i++)
+        zn_fd_set_clofork(t->local_fds[i], true);
 }
 
 void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max)
@@ -265,7 +267,7 @@ void zn_transport_turn(struct zn_transport *t, uint64_t now_us, const struct epo
             conn_event(t, &t->conns[token], events[i].events);
         else if (token < zn_token_listener(t, 0))
             zn_dialer_resolved(t, (int)(token - zn_token_dial(t, 0)));
-        else if (token < zn_token_listener(t, ZN_LISTENERS_MAX))
+        else if (token < zn_token_listener(t, ZN_LISTENERS_MAX + t->locals_n))
             zn_listener_accept(t, (int)(token - zn_token_listener(t, 0)));
     }
     if (t->reading.head != ZN_LIST_NONE)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * ZMTP over TCP for a node: a listener, a dialer and their connections, in the node's epoll loop.
+ * ZMTP for a node: a listener, a dialer and their connections, in the node's epoll loop. A
+ * connection uses TCP, or the local socket in a replica's data directory.
  *
  *     n = epoll_wait(epoll_fd, events, ...)    not beyond zn_transport_next_us(t)
  *     zn_transport_turn(t, now_us, events, n)  reads, accepts, runs timers
@@ -49,7 +50,10 @@ struct zn_transport_config {
     const struct zn_key_pair *keys; /* this node's key pair; NULL: none */
     /* the index of this replica; -1: a client, which does not listen */
     int self;
-    const char *listen;   /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
+    const char *listen; /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
+    /* For a client: the options of the same names in struct zmqnet_options. Both are borrowed until
+     * the transport is closed. */
+    const char *data_dir, *local_replica;
     size_t frame_max;     /* longest message that is read */
     uint32_t clients_max; /* the most client connections, 1..ZN_CLIENTS_MAX */
     /* The most accepted connections that have sent no valid message yet,
@@ -71,6 +75,9 @@ int zn_transport_open(const struct zn_transport_config *config, struct zn_transp
 void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max);
 /* Returns whether the transport listens only at addresses that no other machine can reach. */
 bool zn_transport_is_local(const struct zn_transport *t);
+/* Takes over a listening local socket, before zn_transport_begin(). There may be one for each
+ * log. */
+void zn_transport_add_local_socket(struct zn_transport *t, int fd);
 /* Begins to accept and to connect, in the process that runs the loop. Events of the transport have
  * a data.u64 below 1 << 32. Returns 0, ZMQNET_ESYSTEM. */
 int zn_transport_begin(struct zn_transport *t, int epoll_fd);
@@ -84,6 +91,9 @@ void zn_transport_close_on_fork(struct zn_transport *t);
  * call has no effect unless `at_once` is set. `at_once` starts a new round now, unless the last
  * round is less than 100 ms old. */
 void zn_transport_dial(struct zn_transport *t, int peer, bool at_once);
+/* Like zn_transport_dial(), for a further connection to a peer that is connected. It starts at
+ * once, and does not count as a loss of the first connection, which would lengthen the back-off. */
+void zn_transport_dial_another(struct zn_transport *t, int peer);
 /* Stop dialling. */
 void zn_transport_undial(struct zn_transport *t, int peer);
 

@@ -22,6 +22,11 @@
  * departed client. */
 #define ZN_ABILITY_ENDED 2u
 #define ZN_ABILITIES (ZN_ABILITY_PINGED | ZN_ABILITY_ENDED)
+/* These two are used only on the local socket (mesh/loop/relay.h). With the first, a client asks
+ * for nothing but the peers file. With the second, a replica refuses a HELLO for one of its peers,
+ * and `code` says why that peer is down. */
+#define ZN_ABILITY_ASKS_PEERS 4u
+#define ZN_ABILITY_RELAYS 8u
 
 /* Values are those of proto/zmqnet.proto. */
 enum zn_type { ZN_SINGLE = 0, ZN_BOUNCE = 1, ZN_ERROR = 2 };

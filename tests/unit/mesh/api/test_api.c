@@ -74,6 +74,14 @@ ALONE(test_open_explains_each_error)
     assert_int_equal(zmqnet_open(&node, NULL, NULL, NULL), ZMQNET_EINVAL);
     open_fails(NULL, (struct zmqnet_options){.name = "alpha"}, ZMQNET_EINVAL,
                "peers must not be NULL");
+    open_fails(NULL, (struct zmqnet_options){.data_dir = "/nowhere"}, ZMQNET_ECONFIG,
+               "/nowhere: there is no such directory");
+    open_fails(NULL, (struct zmqnet_options){.data_dir = "/"}, ZMQNET_ENEVERSENT,
+               "no replica is running");
+    open_fails(peers, (struct zmqnet_options){.name = "alpha", .data_dir = "/"}, ZMQNET_EINVAL,
+               "only for clients");
+    open_fails(peers, (struct zmqnet_options){.local_replica = "alpha"}, ZMQNET_EINVAL,
+               "requires the path of a data directory");
     open_fails(peers, (struct zmqnet_options){.name = "nobody"}, ZMQNET_ENOPEER,
                "the peers file has no replica \"nobody\". Set the option `name`");
     open_fails(peers, (struct zmqnet_options){.via = "nobody"}, ZMQNET_ENOPEER, "option `via`");

@@ -625,8 +625,8 @@ CASE(files_load_or_say_why_not)
     const char *path = path_of("peers.json");
     check_load(
         path,
-        ": No such file or directory. Give the path of a peers file, or create one. A service that "
-        "was opened without a peers file writes peers.json into its own directory");
+        ": No such file or directory. Give the path of a peers file, or create one. On a replica's "
+        "own machine, a tool can use the data directory instead (--data DIR)");
     check_load(directory, ": Is a directory. Give the path of a peers file");
     write_file(path, seed_file, sizeof seed_file - 1);
     check_load(path, NULL);
