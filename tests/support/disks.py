@@ -64,6 +64,11 @@ def flip(path, offset):
         os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
 
 
+def copy_data(source, target):
+    """Copy a data directory, except for the socket of a replica that runs or was killed."""
+    shutil.copytree(source, target, ignore=shutil.ignore_patterns("zmqnet.sock"))
+
+
 def contents(folder):
     return {
         str(path.relative_to(folder)): path.read_bytes()

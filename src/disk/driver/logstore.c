@@ -39,6 +39,15 @@ void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork)
     zn_wal_set_clofork(&store->dir->wal, clofork);
 }
 
+int zn_logstore_listen(const struct zn_logstore *store, int *fd)
+{
+    struct zn_datadir *files = &store->dir->files;
+    zn_mutex_lock(&files->mutex);
+    int error = zn_datadir_listen(files, fd);
+    zn_mutex_unlock(&files->mutex);
+    return error;
+}
+
 /* ---- the turn ---- */
 
 /* A job ends only when the caller has all that came before, and has acted on it. */

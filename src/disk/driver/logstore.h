@@ -301,6 +301,8 @@ void zn_logstore_attach(struct zn_logstore *store, struct zn_logstores *stores);
 /* Sets whether a child of fork() closes the store's descriptors, which is the default. Call it
  * before the first request. */
 void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork);
+/* Creates the local socket of the store's data directory, as zn_datadir_listen() does. Blocks. */
+int zn_logstore_listen(const struct zn_logstore *store, int *fd);
 
 /* ---- creating and deleting a log while the loop runs ---- */
 

@@ -11,6 +11,7 @@
 #include "os/file.h"
 #include "os/fork.h"
 #include "os/fs.h"
+#include "os/local_socket.h"
 #include "os/volume.h"
 
 #define ID_RANDOM_BITS 22 /* below the milliseconds since 1970, as in member ids */
@@ -227,14 +228,29 @@ int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault)
     return rc;
 }
 
-void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork)
+void zn_datadir_set_clofork(struct zn_datadir *dir, bool clofork)
 {
+    dir->is_inheritable = !clofork;
     zn_fd_set_clofork(dir->lock_fd, clofork);
     zn_fd_set_clofork(dir->fd, clofork);
 }
 
+int zn_datadir_listen(struct zn_datadir *dir, int *fd)
+{
+    *fd = -1;
+    if (dir->has_socket)
+        return 0;
+    dir->has_socket = true;
+    *fd = zn_local_socket_listen(dir->fd, dir->real_path);
+    return *fd < 0 ? errno : 0;
+}
+
 void zn_datadir_close(struct zn_datadir *dir)
 {
+    /* Under the lock, or the socket could be that of the next process. */
+    if (dir->has_socket && !dir->is_inheritable)
+        zn_local_socket_remove(dir->fd);
+    dir->has_socket = false;
     zn_fs_close(&dir->lock_fd);
     zn_fs_close(&dir->fd);
     zn_manifest_entries_free(&dir->entries);

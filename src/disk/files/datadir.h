@@ -69,6 +69,9 @@ struct zn_datadir {
      * directory. */
     char real_path[PATH_MAX];
     int lock_fd;
+    bool has_socket; /* zn_datadir_listen() has been called */
+    /* A child of fork() keeps the descriptors, so a daemon may be using the socket. */
+    bool is_inheritable;
     /* The state of the manifest's file. While mirror.is_unsure is set, the file may differ from
      * memory, so even an unchanged checkpoint is written. */
     struct zn_mirror mirror;
@@ -92,10 +95,14 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *f
  * its files is not modified. On success, `fault` has code 0, or describes one damaged copy of the
  * manifest, which the next update repairs. */
 int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
+/* Creates the local socket of a locked directory, unless an earlier call has tried to. *fd receives
+ * the listening descriptor, which the caller closes, or -1. zn_datadir_close() removes the socket's
+ * file. Returns 0 or an errno. */
+int zn_datadir_listen(struct zn_datadir *dir, int *fd);
 void zn_datadir_close(struct zn_datadir *dir);
 /* Sets whether a child of fork() closes the descriptors, which is the default. One of the
  * descriptors holds the directory's lock. */
-void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
+void zn_datadir_set_clofork(struct zn_datadir *dir, bool clofork);
 
 /* Durably writes `next`, a changed copy of dir->manifest, together with dir->entries. After an
  * error, dir->manifest is unchanged. If the directory was removed and replaced by an empty one,

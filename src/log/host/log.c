@@ -126,6 +126,20 @@ static int add_to_node(struct zn_log *log, struct zn_log_server server, struct z
     return zn_error_set_for_path(diag, rc, path, ": %s", zmqnet_error_text(rc));
 }
 
+/* Some file systems cannot hold a socket. The replica is useful without one. */
+static void open_local_socket(const struct zn_log *log, zmqnet_node *node)
+{
+    int fd;
+    int error = zn_logstore_listen(log->handle.actor->store, &fd);
+    if (fd >= 0)
+        zn_node_add_local_socket(node, fd);
+    if (error != 0)
+        zn_logger_write(zn_node_logger(node), ZMQNET_LEVEL_WARN, "mesh.no_local_socket",
+                        "cannot create the socket in the data directory (%s), so workers will use "
+                        "the network, and tools need a peers file. Directory: %s",
+                        strerror(error), log->options.data_dir);
+}
+
 int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_options *options,
                 uint32_t shards_n, struct zn_log_server server, struct zmqnet_diag *diag)
 {
@@ -149,6 +163,7 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
         zn_log_close(&log->handle);
         return rc;
     }
+    open_local_socket(log, node);
     *raft = &log->handle;
     return 0;
 }

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from support import build, env, python, wire
-from support.disks import flip
+from support.disks import copy_data, flip
 from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.log import Log, Tally
@@ -361,7 +361,7 @@ def test_state_on_disk_that_is_ahead_of_the_wal():
                 log.kill(name)
 
         run()
-        shutil.copytree(log.dir / "alpha" / "log", log.dir / "early")
+        copy_data(log.dir / "alpha" / "log", log.dir / "early")
         run("CREATE TABLE t (n)", *[f"INSERT INTO t VALUES ({n})" for n in range(5)])
         shutil.rmtree(log.dir / "alpha" / "log")
         (log.dir / "early").rename(log.dir / "alpha" / "log")

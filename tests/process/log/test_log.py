@@ -12,6 +12,7 @@ import pytest
 from support import attackers, env, ports
 from support import public
 from support.browser import Browser
+from support.disks import copy_data
 from support.mesh import Mesh, peers_text
 from support.log import Log, log_with, texts
 from support.proc import children
@@ -288,7 +289,7 @@ def test_a_replica_that_lost_its_data_dir_catches_up(old_copy):
     """With a stale data directory from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
         log.begin("bravo")
-        shutil.copytree(log.dir / "bravo", log.dir / "copy")
+        copy_data(log.dir / "bravo", log.dir / "copy")
         log.begin("alpha", "charlie")
         assert log.append("one").code == log.zmqnet("wait", "-t", "20s").code == 0
         log.end("bravo")
