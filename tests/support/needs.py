@@ -27,6 +27,7 @@ PROBES = {
         ip netns add $space
         trap 'ip netns del $space' EXIT
         ip -n $space tuntap add dev line0 mode tun""",
+    "containers": "unshare --net --pid --kill-child ip link set lo up",
     "time namespaces": "unshare --time --fork --boottime 1 true",
     "IPv6": "ip -6 route get ::1",
     "npm registry": "timeout 20 npm view zeromq version --loglevel=error --fetch-retries=0 --fetch-timeout=10000",

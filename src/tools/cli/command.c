@@ -26,6 +26,9 @@
 #include "tools/text/receipt.h"
 #include "zmqnet_raft.h"
 
+#define LOCAL_POLL_MS 20
+#define LOCAL_RESTART_US ZN_SECOND /* another worker takes over a replica in about this time */
+
 static zmqnet_node *client; /* of this command; NULL: none */
 static int received_signal; /* 0: none */
 
@@ -64,11 +67,35 @@ int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, co
 
 /* ---- the peers file ---- */
 
+struct zn_local_replica zn_command_local_replica(const struct zn_options *o)
+{
+    bool is_wait = o->verb == ZN_VERB_wait; /* which may start before the replica does */
+    uint64_t until_us = zn_clock_us() + (is_wait ? o->timeout_us : LOCAL_RESTART_US);
+    struct zn_local_replica replica;
+    struct zmqnet_diag diag;
+    for (;;) {
+        int rc = zn_local_ask(o->local_data, &replica, &diag);
+        if (rc == 0)
+            return replica;
+        bool may_start = rc == ZMQNET_ENEVERSENT || (is_wait && rc == ZMQNET_ECONFIG);
+        if (!may_start || zn_clock_us() >= until_us || zn_command_signal(LOCAL_POLL_MS) != 0)
+            zn_command_fail(o, is_wait && may_start ? ZN_PROBLEM_NO_QUORUM : zn_problem_kind_of(rc),
+                            "", "%s", diag.text);
+    }
+}
+
 zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n)
 {
     static zmqnet_peers *peers;
-    int rc = zmqnet_peers_load(o->peers, &peers, found, ZN_DIAGS_MAX, n);
+    int rc = 0;
+    *n = 0;
+    if (o->local_data != NULL) /* also with -p, because it says why the socket cannot be used */
+        peers = zn_command_local_replica(o).peers;
+    if (o->local_data != NULL && !o->asks_for_peers)
+        zmqnet_peers_free(&peers);
+    if (!o->asks_for_peers)
+        rc = zmqnet_peers_load(o->peers, &peers, found, ZN_DIAGS_MAX, n);
     if (rc != 0 && rc != ZMQNET_ECONFIG)
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
     if (*n > ZN_DIAGS_MAX)
@@ -237,7 +264,8 @@ zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *p
     char path[ZN_KEY_PATH_MAX];
     struct zmqnet_options options = {
         .via = via,
-        .key = zn_keys_path(o, peers, "client", path),
+        .key = o->local_data == NULL ? zn_keys_path(o, peers, "client", path) : NULL,
+        .data_dir = o->local_data,
         .logger = log_to_stderr,
         .logger_arg = (void *)o,
         .log_level = zn_command_level(o, false),

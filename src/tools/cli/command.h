@@ -2,6 +2,7 @@
 #ifndef ZN_TOOLS_CLI_COMMAND_H
 #define ZN_TOOLS_CLI_COMMAND_H
 
+#include "mesh/transport/local.h"
 #include "mesh/wire/log_protocol.h"
 #include "tools/cli/options.h"
 #include "tools/text/hints.h"
@@ -24,8 +25,11 @@ int zn_command_problem(const struct zn_options *o, enum zn_problem_kind kind, co
 /* Reports a problem like zn_command_problem(), and exits with its code. */
 #define zn_command_fail(...) zn_command_exit(zn_command_problem(__VA_ARGS__))
 
-/* Reads the peers file. Fills `found` with the errors and warnings about the file and the
- * environment. Returns NULL if there are errors. */
+/* Asks the replica in the directory of --data for its name and its peers file. Waits briefly for a
+ * replica that is not running, or until the timeout of `wait`. Exits if there is no answer. */
+struct zn_local_replica zn_command_local_replica(const struct zn_options *o);
+/* Reads the peers file, or asks for it with --data. Fills `found` with the errors and warnings
+ * about the file and the environment. Returns NULL if there are errors. */
 zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
                                     struct zmqnet_diag found[ZN_DIAGS_MAX], size_t *n);
 /* Reads the peers file. If there are errors, reports them all and exits. Also reports warnings if

@@ -30,6 +30,10 @@
 #define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)
 
+/* The verbs that talk to running replicas, through zn_command_peers() and zn_command_client(). */
+#define CLIENTS                                                                                    \
+    (ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) |             \
+     ON(backup) | ON(diff) | ON(query))
 #define EVERY ZN_EVERY_VERB
 #define FLAG ZN_OPTION_FLAG
 #define COUNT ZN_OPTION_COUNT
@@ -65,9 +69,7 @@ const struct zn_option zn_option_rows[] = {
      1, YEAR_US},
     {"listen", 0, TEXT, ON(serve), AT(listen), "ADDRESS[:PORT]", NULL,
      "listen on this address (default: from the peers file)", 0, 0},
-    {"key", 0, TEXT,
-     ON(serve) | ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) |
-     ON(backup) | ON(diff) | ON(query), AT(key), "FILE", NULL,
+    {"key", 0, TEXT, ON(serve) | CLIENTS, AT(key), "FILE", NULL,
      "the secret key file (default: in keys/, beside the peers file)", 0, 0},
     {"dir", 0, TEXT, ON(keys), AT(dir), "DIR", NULL,
      "the key directory (default: keys/, beside the peers file)", 0, 0},
@@ -81,6 +83,8 @@ const struct zn_option zn_option_rows[] = {
      "keep a replicated log in this data directory", 0, 0},
     {"data", 0, TEXT, ON(up), AT(data), "DIR", NULL,
      "keep a replicated log, in a subdirectory for each replica", 0, 0},
+    {"data", 0, TEXT, CLIENTS, AT(local_data), "DIR", NULL,
+     "use the replica in this data directory, without a peers file or key", 0, 0},
     {"force", 0, FLAG, ON(reload), AT(force), NULL, NULL,
      "reload even if the last edit is unfinished, or no member remains", 0, 0},
     {"force", 0, FLAG, ON(backup), AT(force), NULL, NULL,
@@ -494,6 +498,24 @@ static int apply_environment(char *(*variable)(const char *), uint64_t given, st
     return 0;
 }
 
+/* Chooses between the local socket and the network. `typed` has only the options of the command
+ * line. --data outranks the environment, and any peers file or key outranks ZMQNET_DATA, because
+ * that variable is often set for the replica of the same machine. */
+static int choose_connection(const struct zn_options *typed, struct zn_options *o,
+                             struct zn_problem *problem)
+{
+    if (typed->local_data != NULL && typed->key != NULL)
+        return zn_problem_set(problem, ZN_PROBLEM_USAGE, "use only one of these options",
+                              "--key cannot be combined with --data, because the socket in a data "
+                              "directory uses no key");
+    if (typed->local_data == NULL && (o->peers != NULL || o->key != NULL))
+        o->local_data = NULL;
+    o->asks_for_peers = o->local_data != NULL && typed->peers == NULL;
+    if (o->asks_for_peers)
+        o->peers = "the replica's peers file";
+    return 0;
+}
+
 int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), struct zn_options *o,
                      struct zn_problem *problem)
 {
@@ -522,6 +544,7 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
         else
             verb_seen = true;
     }
+    const struct zn_options typed = *o;
     if (rc == 0)
         rc = apply_environment(variable, given, o, problem);
     o->verbosity -= o->verbose < o->verbosity ? o->verbose : o->verbosity;
@@ -536,9 +559,12 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     if (rc == 0 &&
         (o->args_n < zn_verbs[o->verb].args_min || o->args_n > zn_verbs[o->verb].args_max))
         rc = wrong_args(o, problem);
+    const char *peers_path = variable("PEERS_PATH");
+    if (o->peers == NULL && peers_path != NULL && peers_path[0] != '\0')
+        o->peers = peers_path;
+    if (rc == 0)
+        rc = choose_connection(&typed, o, problem);
     if (o->peers == NULL)
-        o->peers = variable("PEERS_PATH");
-    if (o->peers == NULL || o->peers[0] == '\0')
         o->peers = "peers.json";
     return rc;
 }

@@ -105,6 +105,10 @@ struct zn_options {
     const char *shard_key;
     /* `data` is the data directory, and `restore` is a backup to bootstrap the log from. */
     const char *data, *restore;
+    /* The data directory whose socket a client uses, or NULL to use the network. */
+    const char *local_data;
+    /* The replica in local_data supplies the peers file, and `peers` is only for messages. */
+    bool asks_for_peers;
     bool replace, restore_as_copy, restore_other_log;
     bool ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart, restart_empty;

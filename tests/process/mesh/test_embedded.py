@@ -133,3 +133,4 @@ def test_a_child_holds_nothing_of_the_replica(option):
         )
         assert set(proc.out.matching("^child")) == {"child ok"}
         succeed(mesh, "send", "--ordered", "entry")
+        succeed(mesh, "send", "--ordered", "--data", "alpha", "entry")

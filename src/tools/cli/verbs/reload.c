@@ -3,7 +3,12 @@
  * `zmqnet reload`: each replica, or the replica of -n, reads its peers file and its key again, one
  * after the other. A replica that refuses the new files changes nothing. Replicas that do not
  * answer are named, and left out. Exit code 0 says that all have read the keys of our file.
+ *
+ * With --data, our file is the one that the local replica uses. So that replica reloads first, and
+ * the other replicas are compared with its new file.
  */
+#include <string.h>
+
 #include "log/admin/reload.h"
 #include "mesh/peers/zones.h"
 #include "os/clock.h"
@@ -15,14 +20,19 @@
 #define LOG_US 1000000 /* a change that takes longer is reported as it is */
 #define POLL_MS 20
 
-/* Returns 0, or an exit code after a report. */
-static int reload(const struct zn_views *v, const struct zn_view *view)
+/* Returns 0, or an exit code after a report. `is_model`: the other replicas must match this one. */
+static int reload(const struct zn_views *v, const struct zn_view *view, bool is_model)
 {
     const char *name = view->replica->name;
     struct zn_text out = {0};
     if (view->status == NULL)
         return zn_view_report(v, view);
-    struct zn_reload_result result = zn_reload_replica(v->node, name, v->o->force);
+    struct zn_reload_result result = {0};
+    if (is_model)
+        result.code = zmqnet_reload(v->node, name, v->o->force, TIMEOUT_MS, &result.status,
+                                    &result.cause, &result.diag);
+    else
+        result = zn_reload_replica(v->node, name, v->o->force);
     if (result.has_other_keys)
         return zn_command_problem(
             v->o, ZN_PROBLEM_CONFIG,
@@ -86,15 +96,38 @@ static void warn_of_zones(const struct zn_views *v)
         zn_output_warn("%s", warnings[i].text);
 }
 
+/* Returns 0, or an exit code after a report. */
+static int reload_local_replica(const struct zn_options *o, const char *name)
+{
+    static struct zn_options only_local; /* the client uses it until the next one is opened */
+    only_local = *o;
+    only_local.name = name;
+    struct zn_views *v = zn_views_open(&only_local);
+    zn_views_query(v, TIMEOUT_MS, UINT64_MAX);
+    int code = reload(v, &v->views[0], true);
+    zmqnet_status_free(&v->views[0].status);
+    zmqnet_peers_free(&v->peers);
+    return code;
+}
+
 /* Returns the highest exit code. */
 int zn_cmd_reload(const struct zn_options *o)
 {
+    struct zn_local_replica local = {0};
+    if (o->asks_for_peers)
+        local = zn_command_local_replica(o);
+    zmqnet_peers_free(&local.peers);
+    bool reloads_local = o->asks_for_peers && (o->name == NULL || strcmp(o->name, local.name) == 0);
+    int worst = reloads_local ? reload_local_replica(o, local.name) : 0;
+    if (worst != 0 || (reloads_local && o->name != NULL))
+        return worst;
+
     struct zn_views *v = zn_views_open(o);
-    int worst = 0;
     warn_of_zones(v);
     zn_views_query(v, TIMEOUT_MS, UINT64_MAX); /* all at once, so that time-outs do not add up */
     for (size_t i = 0; i < v->n && zn_command_signal(0) == 0; i++) {
-        int code = reload(v, &v->views[i]);
+        bool is_done = strcmp(v->views[i].replica->name, local.name) == 0;
+        int code = is_done ? 0 : reload(v, &v->views[i], false);
         if (code > worst)
             worst = code;
     }

@@ -63,6 +63,18 @@ static void bad(const char *line, const char *first, const char *second)
         fail_msg("%s: said \"%s\"", line, said);
 }
 
+TEST(every_client_with_a_key_can_use_a_data_directory_instead)
+{
+    uint32_t with_key = 0, with_socket = 0;
+    for (size_t i = 0; i < zn_option_rows_n; i++) {
+        if (zn_option_rows[i].offset == offsetof(struct zn_options, key))
+            with_key |= zn_option_rows[i].verbs;
+        if (zn_option_rows[i].offset == offsetof(struct zn_options, local_data))
+            with_socket |= zn_option_rows[i].verbs;
+    }
+    assert_int_equal(with_key, with_socket | 1u << ZN_VERB_serve);
+}
+
 TEST(options_stand_anywhere)
 {
     static const char *const lines[] = {
