@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,12 +34,30 @@ struct client {
     uint64_t peers_hash;
 };
 
+/* Returns the replica whose local socket a command uses, or NULL for the network. Without `via`,
+ * that replica relays the connections to the other replicas. */
+static const struct sim_host *choose_local_replica(const struct sim_host *via)
+{
+    if (!sim_world.plan->local_socket)
+        return NULL;
+    if (via)
+        return via;
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && host->now.process)
+            return host;
+    return NULL;
+}
+
 static struct client client_open(const struct sim_host *via)
 {
     const struct sim_path key = sim_path_of_key("operator");
+    const struct sim_host *local = choose_local_replica(via);
+    char data_dir[ZN_NAME_MAX + 2];
+    snprintf(data_dir, sizeof data_dir, "/%s", local ? local->name : "");
     const struct zmqnet_options options = {
         .via = via ? via->name : NULL,
-        .key = sim_world.plan->keys ? key.text : NULL,
+        .key = sim_world.plan->keys && !local ? key.text : NULL,
+        .data_dir = local ? data_dir : NULL,
     };
     zmqnet_peers *peers = sim_deploy_load_peers();
     struct client client = {.peers_hash = zmqnet_peers_hash(peers)};

@@ -48,6 +48,8 @@
     /* 3, with shards: the second file lacks a member that has prepared the bootstrap. */          \
     X(rival_file, 0, 0, 3)                                                                         \
     X(keys, 0, 0, 1)                                                                               \
+    /* The operator's commands use a replica's local socket, and no key. Seeds never set it. */    \
+    X(local_socket, 0, 0, 1)                                                                       \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
     X(logs, 1, 1, SIM_SHARDS_MAX)  /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */    \
