@@ -5,9 +5,8 @@
  *
  *  1. The replica is whoever holds REPLICA. The others try again and again.
  *  2. Only the latest code is eligible. Each process that opens claims that for its own code, if
- *     that was loaded later. The claim outlasts the process, so old code never takes the replica
- *     back, unless the new code is gone before it has been ready, or had opened only some of the
- *     services.
+ *     that was loaded later. When the last process with the claimed code is gone, the remaining
+ *     processes claim again, so the latest of them takes the replica back.
  *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
  *  4. A worker thread is not eligible while a main thread takes part, because pools start and end
  *     their threads at any time. This takes precedence over rule 2, because a bundler may give the
@@ -27,6 +26,7 @@ import * as fs from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { isMainThread } from "node:worker_threads";
 import { addon } from "../addon.cjs";
 import { STATUS, errorOf } from "../errors.js";
@@ -37,6 +37,7 @@ export const SOLO = "solo"; // the name of a replica without a peers file
 const SOLO_PORTS = [10000, 20000]; // in the ephemeral range, a client could connect to itself
 const PORT_TRIES = 100;
 const RESPAWN_MS = 3000; // rule 3: a server replaces a worker sooner
+const SETTLE_MS = 300; // rule 2: the time for other remaining processes to outbid a new claim
 const SET_UP_POLL_MS = 5;
 export const SEVERAL =
     "To run several services with one peers file, open them in one call, as in " +
@@ -48,19 +49,33 @@ const READY = 1; // it serves, and replica.json is its own
 const OPEN = 2; // shared by all who have the directory open
 const SET_UP = 4; // for a moment, while claim.json or peers.json is written
 const MAIN_THREADS = 5; // shared by those that are eligible
-const PARENTS = 16; // plus a pid: shared by its eligible workers
 const CODES = 2 ** 32; // plus the beginning of a hash: shared by the processes with that code
+const PARENTS = 2 ** 49; // plus a pid and its namespace: shared by the eligible workers of that pid
 
 const byteOf = (hash) => CODES + parseInt(hash.slice(0, 12), 16);
+
+/* Containers on one volume have the same pids, each in its own namespace. */
+function byteOfProcess(pid) {
+    let namespace = 0;
+    try {
+        namespace = fs.statSync("/proc/self/ns/pid").ino % 2 ** 26;
+    } catch {
+        // /proc is not mounted
+    }
+    return PARENTS + namespace * 2 ** 22 + pid;
+}
 
 export class Election {
     /* Why this process was not eligible when it last looked; "" if it was. */
     whyNot = "";
     #directory;
     #code;
-    #services = [];
+    #claim; // what this process writes into claim.json
+    #settledAt = -Infinity;
+    #hasWon = false;
     #fd;
-    #parent = PARENTS + process.ppid;
+    #own = byteOfProcess(process.pid);
+    #parent = byteOfProcess(process.ppid);
     #workerSeenAt = -Infinity;
     #announced; // the revisions in replica.json, while we hold READY
 
@@ -80,23 +95,21 @@ export class Election {
     /* Throws if the directory is open for another replica, or only for other services. A new
      * release may add a service, or leave one out. */
     enter(replica, services) {
-        this.#services = services;
+        const { hash, loadedNs } = this.#code;
+        this.#claim = {
+            replica,
+            services,
+            hash,
+            loaded_ns: loadedNs,
+            is_worker_thread: !isMainThread,
+        };
         return this.#setUp(() => {
             const claim = addon.isLocked(this.#fd, OPEN) ? this.#read("claim.json") : undefined;
             if (claim) this.#checkClaim(claim, replica, services);
             addon.setLock(this.#fd, OPEN, "shared");
-            const { hash, loadedNs } = this.#code;
             addon.setLock(this.#fd, byteOf(hash), "shared");
             if (isMainThread) addon.setLock(this.#fd, MAIN_THREADS, "shared");
-            if (claim && !this.#mayReplace(claim)) return;
-            const ours = {
-                replica,
-                services,
-                hash,
-                loaded_ns: loadedNs,
-                is_worker_thread: !isMainThread,
-            };
-            this.#write("claim.json", ours);
+            if (!claim || this.#mayReplace(claim)) this.#write("claim.json", this.#claim);
         });
     }
 
@@ -129,7 +142,7 @@ export class Election {
     }
 
     #blockedReason(isSuperseded) {
-        if (addon.isLocked(this.#fd, PARENTS + process.pid)) this.#workerSeenAt = performance.now();
+        if (addon.isLocked(this.#fd, this.#own)) this.#workerSeenAt = performance.now();
         if (isSuperseded)
             return (
                 "the service was opened again with another definition, and the newer handle " +
@@ -137,33 +150,50 @@ export class Election {
             );
         if (!isMainThread && addon.isLocked(this.#fd, MAIN_THREADS))
             return "this worker thread leaves the replica to a main thread";
+        if (performance.now() - this.#workerSeenAt < RESPAWN_MS)
+            return "this process leaves the replica to its workers";
         if (!this.#isLatest())
             return (
                 "a process with newer code has opened the service. Restart this process to " +
                 "load the new code"
             );
-        if (performance.now() - this.#workerSeenAt < RESPAWN_MS)
-            return "this process leaves the replica to its workers";
         return "";
     }
 
+    /* A new claim waits for higher bids. A running replica does not stop for that wait. */
     #isLatest() {
         const claim = this.#read("claim.json");
-        const { hash, loadedNs } = this.#code;
-        if (!claim || claim.hash === hash) return true;
-        if (addon.isLocked(this.#fd, byteOf(claim.hash))) return false;
-        if (claim.loaded_ns < loadedNs) return true; // only rule 4 has kept us from claiming
-        const isSubset = claim.services.every((name) => this.#services.includes(name));
-        if (isSubset && claim.services.length < this.#services.length) return true; // a script
-        const ready = this.#read("replica.json") ?? { hash: "", loaded_ns: 0 };
-        const isRecent = ready.hash === hash || ready.loaded_ns < loadedNs;
-        return isRecent && ready.hash !== claim.hash;
+        if (claim && claim.hash !== this.#code.hash) {
+            if (!this.#outbids(claim)) return false;
+            this.#replaceClaim(claim);
+            this.#settledAt = performance.now() + SETTLE_MS;
+        }
+        return this.#hasWon || performance.now() >= this.#settledAt;
+    }
+
+    /* Does nothing if another process interferes. The next poll looks again. */
+    #replaceClaim(claim) {
+        if (!addon.setLock(this.#fd, SET_UP, "exclusive")) return;
+        try {
+            if (isDeepStrictEqual(this.#read("claim.json"), claim))
+                this.#write("claim.json", this.#claim);
+        } finally {
+            addon.setLock(this.#fd, SET_UP, "none");
+        }
+    }
+
+    /* The order is total, or two processes would outbid each other for ever. */
+    #outbids(claim) {
+        if (!addon.isLocked(this.#fd, byteOf(claim.hash))) return true;
+        if (Boolean(claim.is_worker_thread) === isMainThread) return isMainThread; // rule 4
+        return claim.loaded_ns < this.#code.loadedNs;
     }
 
     /* ---- the replica ---- */
 
     win() {
-        return addon.setLock(this.#fd, REPLICA, "exclusive");
+        this.#hasWon = addon.setLock(this.#fd, REPLICA, "exclusive");
+        return this.#hasWon;
     }
 
     /* The replica in this process is ready. `schemas` are by the name of the service. */
@@ -186,6 +216,7 @@ export class Election {
 
     resign() {
         addon.setLock(this.#fd, REPLICA, "none");
+        this.#hasWon = false;
     }
 
     isOtherReady(runsAnyCode) {

@@ -588,7 +588,7 @@ def test_open_leaves_no_signal_handler_and_sigterm_loses_nothing(project):
 # ---- new code and old code ----
 
 
-def test_old_code_does_not_take_the_replica_back(project):
+def test_old_code_takes_the_replica_and_the_job_back(project):
     with project:
         old = project.console()
         old.call("order", "a")
@@ -603,12 +603,8 @@ def test_old_code_does_not_take_the_replica_back(project):
         assert old.call("where") == [new.pid, 2] and old.call("order", "b") == 2
 
         new.process.kill()
-        holds_for(lambda: not old("shop.is_replica"), POLLS_SECONDS, "the old code is no replica")
-        old.process.write("shop.using(timeout=1).call(Shop.count)\n")
-        assert (
-            old.process.wait() == 1
-            and "newer code has opened the service. Restart" in old.process.err.text()
-        )
+        project.wait_for_leader(lambda pid: pid == old.pid)
+        assert old.call("where") == [old.pid, 1]
         assert project.console().call("all") == [["a", 1], ["b", 2]]
 
 

@@ -258,24 +258,24 @@ def test_another_worker_takes_over_and_a_call_counts_once(mesh, start):
     assert waiting.command(add("rum")) == 2 and waiting.ask("is_replica")
 
 
-def test_new_code_takes_over_and_old_code_does_not_take_it_back(start):
+def test_new_code_keeps_the_replica_for_as_long_as_it_runs(start):
     old = start().ready()
     old.command(add("tea"))
     new = start(NEW_SHOP).ready()
     assert new.ask("is_replica") and old.command(add("rum"), op.size("added")) == 0
-    new.proc.kill()
     holds_for(lambda: not old.ask("is_replica"), POLLS_SECONDS, "the old code waits")
+    new.proc.pause()
 
     def is_never_sent():
-        """At first, the client may not know that its connection is broken."""
+        """At first, the client may not know that its replica is silent."""
         with pytest.raises(CallError) as raised:
             old.command(COUNT, timeout=0.5)
         return raised.value.kind == "NeverSent" and raised.value.text
 
     text = wait_until(is_never_sent, 60, "a call that cannot be sent")
     assert "does not run the replica, because a process with newer code has opened" in text
-    start(NEW_SHOP).ready()
-    assert old.command(add("gin")) == 3
+    new.proc.kill()
+    assert old.command(add("gin")) == 3 and old.ask("is_replica")
 
 
 def test_new_code_that_fails_to_start_gives_the_replica_back(mesh, start):

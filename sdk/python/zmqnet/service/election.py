@@ -5,8 +5,8 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
 
   1. The replica is whoever holds REPLICA. The others try again and again.
   2. Only the latest code is eligible. Each process that opens claims that for its own code, if that
-     was loaded later. The claim outlasts the process, so old code never takes the replica back,
-     unless the new code is gone before it has been ready, or had opened only some of the services.
+     was loaded later. When the last process with the claimed code is gone, the remaining processes
+     claim again, so the latest of them takes the replica back.
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
   4. While a dedicated process is there, only that is eligible."""
@@ -34,6 +34,7 @@ from .values import Json
 SOLO = "solo"  # the name of a replica without a peers file
 SOLO_PORTS = range(10000, 20000)  # in the ephemeral range, a client could connect to itself
 RESPAWN_SECONDS = 3.0  # rule 3: a server replaces a worker sooner
+SETTLE_SECONDS = 0.3  # rule 2: the time for other remaining processes to outbid a new claim
 SEVERAL = (
     "To run several services with one peers file, open them in one call, as in "
     "zmqnet.open_all(Jobs, Rota)"
@@ -45,8 +46,8 @@ READY = 1  # it serves, and replica.json is its own
 OPEN = 2  # shared by all who have the directory open
 DEDICATED = 3  # shared
 SET_UP = 4  # for a moment, while claim.json or peers.json is written
-PARENTS = 16  # plus a pid: shared by its eligible children
 CODES = 1 << 32  # plus the beginning of a hash: shared by the processes with that code
+PARENTS = 1 << 49  # plus a pid and its namespace: shared by the eligible children of that process
 
 FLOCK = struct.Struct("hhqqi4x")  # struct flock64
 
@@ -106,7 +107,8 @@ class Election:
         self.why_not = ""  # this process was not eligible, when it last looked
         self.has_entered = False
         self._code = code
-        self._services: set[str] = set()
+        self._claim: dict[str, Json] = {}  # what this process writes into claim.json
+        self._settled_at = 0.0
         self._is_dedicated = is_dedicated
         self._announced = ""  # the revisions in replica.json, while we hold READY
         directory.mkdir(0o700, parents=True, exist_ok=True)
@@ -114,7 +116,9 @@ class Election:
 
     def _begin(self) -> None:
         self._locks = Locks(self.directory / "workers.lock")
-        self._parent = PARENTS + os.getppid()
+        self._has_won = False
+        self._own = byte_of_process(os.getpid())
+        self._parent = byte_of_process(os.getppid())
         self._child_seen_at = -RESPAWN_SECONDS
 
     def after_fork(self) -> None:
@@ -139,7 +143,7 @@ class Election:
     def enter(self, replica: str, services: list[str]) -> None:
         """Raises Error if the directory is open for another replica, or only for other services.
         A new release may add a service, or leave one out."""
-        self._services = set(services)
+        self._claim = {"replica": replica, "services": services, **self._code._asdict()}
         with self._locks.holding(SET_UP):
             claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
             if claim and (
@@ -157,9 +161,7 @@ class Election:
             if self._is_dedicated:
                 self._locks.share(DEDICATED)
             if not claim or claim["loaded_ns"] < self._code.loaded_ns:
-                self._write(
-                    "claim.json", {"replica": replica, "services": services, **self._code._asdict()}
-                )
+                self._write("claim.json", self._claim)
 
     def is_eligible(self, is_superseded: bool) -> bool:
         """`is_superseded`: another handle of this process takes precedence."""
@@ -171,37 +173,49 @@ class Election:
         return not self.why_not
 
     def _blocked_reason(self, is_superseded: bool) -> str:
-        if self._locks.is_held_by_other(PARENTS + os.getpid()):
+        if self._locks.is_held_by_other(self._own):
             self._child_seen_at = time.monotonic()
         if self._locks.is_held_by_other(DEDICATED):
             return "`python -m zmqnet serve` runs the replica"
         if is_superseded:
             return "the service was opened again, and the newer handle runs the replica"
+        if time.monotonic() - self._child_seen_at < RESPAWN_SECONDS:
+            return "this process leaves the replica to its children"
         if not self._is_latest():
             return (
                 "a process with newer code has opened the service. Restart this process to load "
                 "the new code"
             )
-        if time.monotonic() - self._child_seen_at < RESPAWN_SECONDS:
-            return "this process leaves the replica to its children"
         return ""
 
     def _is_latest(self) -> bool:
+        """A new claim waits for higher bids. A running replica does not stop for that wait."""
         claim = self._read("claim.json")
-        if not claim or claim["hash"] == self._code.hash:
-            return True
-        if self._locks.is_held_by_other(byte_of(claim["hash"])):
-            return False
-        if self._services > set(claim["services"]):  # that was probably a script
-            return True
-        ready = self._read("replica.json") or {"hash": "", "loaded_ns": 0}
-        is_recent = ready["hash"] == self._code.hash or ready["loaded_ns"] < self._code.loaded_ns
-        return bool(is_recent and ready["hash"] != claim["hash"])
+        if claim and claim["hash"] != self._code.hash:
+            if not self._outbids(claim):
+                return False
+            self._replace_claim(claim)
+            self._settled_at = time.monotonic() + SETTLE_SECONDS
+        return self._has_won or time.monotonic() >= self._settled_at
+
+    def _replace_claim(self, claim: Json) -> None:
+        """Does nothing if another process interferes. The next poll looks again."""
+        if self._locks.take(SET_UP):
+            try:
+                if self._read("claim.json") == claim:
+                    self._write("claim.json", self._claim)
+            finally:
+                self._locks.release(SET_UP)
+
+    def _outbids(self, claim: Json) -> bool:
+        is_gone = not self._locks.is_held_by_other(byte_of(claim["hash"]))
+        return is_gone or bool(claim["loaded_ns"] < self._code.loaded_ns)
 
     # ---- the replica ----
 
     def win(self) -> bool:
-        return self._locks.take(REPLICA)
+        self._has_won = self._locks.take(REPLICA)
+        return self._has_won
 
     def announce(self, schemas: dict[str, Json]) -> None:
         """The replica in this process is ready. `schemas` are by the name of the service."""
@@ -218,6 +232,7 @@ class Election:
 
     def resign(self) -> None:
         self._locks.release(REPLICA)
+        self._has_won = False
 
     def is_other_ready(self, runs_any_code: bool) -> bool:
         if not self._locks.is_held_by_other(READY):
@@ -293,6 +308,15 @@ def check_directory(directory: pathlib.Path, services: list[str]) -> None:
 
 def byte_of(code_hash: str) -> int:
     return CODES + int(code_hash[:12], 16)
+
+
+def byte_of_process(pid: int) -> int:
+    """Containers on one volume have the same pids, each in its own namespace."""
+    try:
+        namespace = os.stat("/proc/self/ns/pid").st_ino % (1 << 26)
+    except OSError:
+        namespace = 0
+    return PARENTS + (namespace << 22) + pid
 
 
 def is_free(port: int) -> bool:
