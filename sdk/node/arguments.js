@@ -63,6 +63,7 @@ const RULES = {
     ready: FLAG,
 
     via: TEXT,
+    localReplica: TEXT,
     key: TEXT,
     listen: TEXT,
     stopSnapshotTimeout: whole(0, 86400000, "milliseconds"),

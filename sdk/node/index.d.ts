@@ -636,12 +636,24 @@ declare class MeshNode<
 export interface ClientOptions extends NodeOptions {
     /** The only replica to use as coordinator. By default, the client may use any replica. */
     via?: string;
+    /** The data directory of a replica or a service on this machine. The client connects to the
+     * socket in that directory, and has an operator's rights. */
+    dataDir?: string;
+    /** The name of the replica in `dataDir`. The client then reaches the other replicas over the
+     * network, with `key`. By default, the local replica relays the connections to the other
+     * replicas, so the client needs neither the network nor a key. */
+    localReplica?: string;
 }
 
 /** A client of a mesh. It keeps the process running only while calls are pending. */
 export class Client extends MeshNode<NodeEvents> {
     /** @throws {MeshError} ECONFIG, ENOPEER, ESECURITY */
     constructor(peers: PeersSource, options?: ClientOptions);
+    /**
+     * Ask the replica in `dataDir` for its peers file. Blocks for at most 5 seconds.
+     * @throws {MeshError | NeverSent} ECONFIG, ENOPEER, ESECURITY
+     */
+    constructor(peers: null, options: ClientOptions & { dataDir: string });
     /**
      * Get the status of a replica, including the `steps` that it remembers for the message `id`.
      * @throws {Unknown | NeverSent}

@@ -28,7 +28,7 @@ import { Inbox, Message } from "./messages.js";
 import { Watch } from "./watch.js";
 
 const NODE_OPTIONS = ["key", "timeout", "log", "messageMax", "logLevel"];
-const CLIENT_OPTIONS = [...NODE_OPTIONS, "via"];
+const CLIENT_OPTIONS = [...NODE_OPTIONS, "via", "dataDir", "localReplica"];
 const REPLICA_OPTIONS = [
     ...NODE_OPTIONS,
     "listen",
@@ -113,11 +113,13 @@ function settleBackup(indexOrText, status) {
 
 /* A node that has yet to start. `name` is undefined for a client. */
 function open(peers, name, options, dataDir) {
-    const { key, via, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
+    const { key, via, localReplica, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
+    const asksForPeers = peers === null && name === undefined && dataDir !== undefined;
     const reloads = name !== undefined && typeof peers === "string";
-    return new Handle(toPeers(peers), {
+    return new Handle(asksForPeers ? null : toPeers(peers), {
         name,
         via,
+        localReplica,
         key: key ?? keyBeside(peers, name ?? "client"),
         listen,
         messageMax,
@@ -291,7 +293,7 @@ export class Client extends MeshNode {
 
     constructor(peers, given) {
         const options = checkOptions(given, CLIENT_OPTIONS);
-        const handle = open(peers, undefined, options);
+        const handle = open(peers, undefined, options, options.dataDir);
         super(handle, undefined, options, []);
         this.#handle = handle;
         this.#timeout = options.timeout;

@@ -163,10 +163,11 @@ static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_valu
         !keep_text(env, js_get(env, given, "reloadKey"), &handle->key_path))
         return ZMQNET_ENOMEM;
     handle->channels[0] = (struct channel){handle, 0};
-    const struct zmqnet_options options = {
+    struct zmqnet_options options = {
         .name = JS_TO_TEXT(env, js_get(env, given, "name")),
         .via = JS_TO_TEXT(env, js_get(env, given, "via")),
         .key = JS_TO_TEXT(env, js_get(env, given, "key")),
+        .local_replica = JS_TO_TEXT(env, js_get(env, given, "localReplica")),
         .listen = JS_TO_TEXT(env, js_get(env, given, "listen")),
         .message_max = js_to_uint32(env, js_get(env, given, "messageMax")),
         .stop_snapshot_ms = js_to_uint32(env, js_get(env, given, "stopSnapshotMs")),
@@ -181,6 +182,7 @@ static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_valu
         .reload_arg = handle,
     };
     const char *data_dir = JS_TO_TEXT(env, js_get(env, given, "dataDir"));
+    options.data_dir = options.name ? NULL : data_dir;
     return zmqnet_raft_open_node(&handle->node, peers, &options, data_dir, diag);
 }
 
@@ -193,7 +195,9 @@ napi_value addon_open(napi_env env, napi_callback_info info)
         return NULL;
     struct zmqnet_diag diag = {0};
     zmqnet_peers *peers = NULL;
-    int rc = load_peers(env, arguments.at[0], &peers, &diag, 1, NULL);
+    napi_valuetype source;
+    bool has_peers = napi_typeof(env, arguments.at[0], &source) != napi_ok || source != napi_null;
+    int rc = has_peers ? load_peers(env, arguments.at[0], &peers, &diag, 1, NULL) : 0;
     if (rc == 0)
         rc = open_node(handle, peers, arguments.at[1], &diag);
     zmqnet_peers_free(&peers);

@@ -4,7 +4,8 @@
  * replica while this process is elected.
  *
  * All calls go through a client, also in the process that is the replica. So their retries, with
- * the retry tokens that make them count once, outlast any number of takeovers.
+ * the retry tokens that make them count once, outlast any number of takeovers. The client reaches
+ * that replica through the socket in the data directory, and the other replicas over the network.
  */
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
@@ -23,6 +24,7 @@ const RETRY_MS = 2000; // after a failure of the replica
 const JOB_RETRY_MS = 1000;
 const FIRST_REPORT_MS = 2000; // of what open() waits for
 const REPORT_MS = 5000;
+const RESTART_MS = 10000; // how long a client without a peers file waits for the local replica
 const WHY_SOLO = "Without `name` or ZMQNET_NAME, a replica is called solo";
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
@@ -83,10 +85,11 @@ export class Host {
     }
 
     async #enter() {
-        const { peers, name, keyFile, directory, isSolo, isCandidate } = this.#settings;
+        const { peers, name, directory, isSolo, isCandidate, asksForPeers } = this.#settings;
         // The removal of an unlisted member may need its vote. Only the log knows its members.
         const mayBeMember = isCandidate && servicesIn(directory).length > 0;
-        if (!isSolo && !mayBeMember) checkListed(peers, name); // before anything is created
+        // Before anything is created.
+        if (!isSolo && !asksForPeers && !mayBeMember) checkListed(peers, name);
         if (isCandidate) this.#checkNeighbours();
         if (isSolo || isCandidate) {
             checkDirectory(directory, this.#programs);
@@ -95,7 +98,7 @@ export class Host {
         if (isSolo) await this.#election.makePeers({ needsPort: false });
         this.#peersStamp = stampOf(peers);
         for (const service of this.#services)
-            service.client = new Client(peers, { key: keyFile, log: service.program });
+            service.client = await connect(this.#settings, service.program);
         if (!isCandidate) {
             this.#election?.leave();
             this.#election = undefined;
@@ -168,7 +171,7 @@ export class Host {
     /* `zmqnet reload` reaches only replicas. */
     #followPeers() {
         const stamp = stampOf(this.#settings.peers);
-        if (stamp === this.#peersStamp) return;
+        if (stamp === this.#peersStamp || this.#settings.asksForPeers) return;
         this.#peersStamp = stamp;
         try {
             for (const { client } of this.#services)
@@ -266,6 +269,21 @@ export class Host {
         candidates.delete(this);
         this.#election?.leave();
         await Promise.all(this.#services.map(({ client }) => client?.close()));
+    }
+}
+
+/* Opens a client. With `usesSocket`, it reaches the replica `name` through the socket in the
+ * directory. With `asksForPeers`, all calls go through that socket, and the replica there supplies
+ * the peers file. It throws NeverSent if that replica does not start in time. */
+export async function connect({ peers, name, keyFile, directory, usesSocket, asksForPeers }, log) {
+    const local = usesSocket ? { dataDir: directory, localReplica: name } : {};
+    if (!asksForPeers) return new Client(peers, { key: keyFile, log, ...local });
+    for (const deadline = performance.now() + RESTART_MS; ; await pause(POLL_MS)) {
+        try {
+            return new Client(null, { dataDir: directory, log });
+        } catch (error) {
+            if (error.status !== STATUS.ENEVERSENT || performance.now() > deadline) throw error;
+        }
     }
 }
 

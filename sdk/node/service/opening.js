@@ -55,17 +55,27 @@ const hasOnlyOuterPeers = (directory) =>
 function placeOf(options, directory) {
     const name = options.name || variable("ZMQNET_NAME");
     const named = options.peers || variable("ZMQNET_PEERS") || variable("PEERS_PATH");
+    let keyFile = absolute(options.keyFile || variable("ZMQNET_KEY"));
+    const isOfNamed =
+        existsSync(join(directory, "log")) && !existsSync(join(directory, "peers.json"));
+    const hasOnlyDirectory = !name && !named && !keyFile && options.replica === false;
+    // `peers` is then used only in messages.
+    if (hasOnlyDirectory && isOfNamed && (options.dataDir || !existsSync("peers.json")))
+        return { isSolo: false, peers: directory, asksForPeers: true };
     // A client has no other service to mean.
     const isClientOfFile = options.replica === false && hasOnlyOuterPeers(directory);
     if (name === undefined && named === undefined && !isClientOfFile) {
-        const keyFile = join(directory, "keys", `${SOLO}.key`);
-        return { isSolo: true, name: SOLO, peers: join(directory, "peers.json"), keyFile };
+        keyFile = join(directory, "keys", `${SOLO}.key`);
+        const peers = join(directory, "peers.json");
+        return { isSolo: true, name: SOLO, peers, keyFile, usesSocket: true };
     }
     const peers = resolve(named ?? "peers.json");
-    let keyFile = absolute(options.keyFile || variable("ZMQNET_KEY"));
+    // A peers file or a key may mean another mesh, or fewer rights, than ZMQNET_DATA does.
+    const meansDirectory = Boolean(options.dataDir) || (!named && !keyFile);
+    const usesSocket = name !== undefined && (options.replica !== false || meansDirectory);
     const beside = join(dirname(peers), "keys", `${name}.key`);
     if (name !== undefined && existsSync(beside)) keyFile ??= beside;
-    return { isSolo: false, name, peers, keyFile };
+    return { isSolo: false, name, peers, keyFile, usesSocket };
 }
 
 /* Checks the options, and returns what is particular to each service. */

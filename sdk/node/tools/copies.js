@@ -61,7 +61,8 @@ export async function copyState(target, { backup, command }) {
     const directory = mkdtempSync(join(tmpdir(), "zmqnet-"));
     return withTemporary(directory, async () => {
         say(`copying the state of ${target.name} ...`);
-        await target.client.backup(join(directory, "backup"));
+        const client = await target.connect();
+        await client.backup(join(directory, "backup"));
         return readBackup(join(directory, "backup"), target.name, command);
     });
 }

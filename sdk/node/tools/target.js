@@ -3,8 +3,8 @@
 import { existsSync } from "node:fs";
 import { STATUS, errorOf } from "../errors.js";
 import { explain } from "../explain.js";
-import { Client } from "../nodes.js";
 import { append, isTransient, read } from "../service/calls.js";
+import { connect } from "../service/host.js";
 import { hostedOf, settingsOf } from "../service/opening.js";
 import { isPlainObject } from "../service/values.js";
 
@@ -19,11 +19,13 @@ export class Target {
     definitions; // that are opened together
     options; // of openAll()
     #hosted;
+    #typed; // the options of the command line
     #client;
 
     /* If the module opens the service on import, that call supplies the default `options`. */
     constructor(args, { definition, definitions = [{ name: args.service }], options }) {
         const given = { peers: args.peers, name: args.name, dataDir: args.data, keyFile: args.key };
+        this.#typed = given;
         Object.assign(this, { definition, definitions, options: { ...options } });
         for (const [option, value] of Object.entries(given))
             if (value !== undefined) this.options[option] = value;
@@ -41,22 +43,47 @@ export class Target {
     }
 
     get settings() {
-        const settings = settingsOf(this.#hosted, this.options);
-        if (!settings.isSolo || existsSync(settings.peers) || !existsSync("peers.json"))
-            return settings;
-        return settingsOf(this.#hosted, { ...this.options, peers: "peers.json" });
+        return settingsOf(this.#hosted, { ...this.options, replica: false });
     }
 
-    get client() {
+    /* As in the command `zmqnet`: --data outranks the environment and the module, and otherwise any
+     * peers file or key outranks the data directory. */
+    #usesOnlySocket(settings) {
+        const { env } = process;
+        if (this.#typed.peers || this.#typed.keyFile) return false;
+        if (this.#typed.dataDir || settings.isSolo) return true;
+        if (env.ZMQNET_PEERS || env.PEERS_PATH || env.ZMQNET_KEY) return false;
+        if (this.options.peers || this.options.keyFile) return false;
+        return Boolean(this.options.dataDir || env.ZMQNET_DATA);
+    }
+
+    get #route() {
+        const { settings } = this;
+        if (!this.#usesOnlySocket(settings)) return settings;
+        return { ...settings, peers: settings.directory, asksForPeers: true };
+    }
+
+    /* Returns the same client each time. */
+    async connect() {
         if (this.#client) return this.#client;
-        const { isSolo, peers, directory, keyFile } = this.settings;
-        if (isSolo && !existsSync(peers))
+        const route = this.#route;
+        if ((route.asksForPeers || route.isSolo) && !existsSync(route.directory))
             throw usageError(
-                `there is no service in ${directory}. Give the peers file of ${this.name} with ` +
-                    "-p, or the directory of its only replica with --data",
+                `there is no service in ${route.directory}. Give the peers file of ${this.name} ` +
+                    "with -p, or the directory of a running replica with --data",
             );
-        this.#client = new Client(peers, { key: keyFile, log: this.name });
+        this.#client = await connect(route, this.name).catch((error) => {
+            throw error.status === STATUS.ENEVERSENT ? this.#notRunning(error) : error;
+        });
         return this.#client;
+    }
+
+    #notRunning(error) {
+        const text = `${this.name} does not answer through ${this.#route.peers}`;
+        return errorOf(
+            error.status,
+            `${text}, but this tool needs a running service: ${error.message}`,
+        );
     }
 
     queryText(request) {
@@ -73,26 +100,23 @@ export class Target {
 
     /* Retries through elections and restarts. A command takes effect at most once. */
     async #send(call, request, timeout) {
-        const { client } = this;
+        const client = await this.connect();
         try {
             return String((await call({ client }, JSON.stringify(request), { timeout })).reply);
         } catch (error) {
+            const { asksForPeers, peers } = this.#route;
+            const option = asksForPeers ? "--data" : "-p";
             if (error.status === STATUS.ENOLOG)
                 throw usageError(
                     `the replicas run no service named ${this.name}. ` +
-                        `\`zmqnet -p ${this.settings.peers} status\` lists the services`,
+                        `\`zmqnet ${option} ${peers} status\` lists the services`,
                 );
             explain(error, {
                 noun: "request",
                 size: Buffer.byteLength(JSON.stringify(request)),
                 isService: true,
             });
-            if (!isTransient(error)) throw error;
-            const text = `${this.name} does not answer through ${this.settings.peers}`;
-            throw errorOf(
-                error.status,
-                `${text}, but this tool needs a running service: ${error.message}`,
-            );
+            throw isTransient(error) ? this.#notRunning(error) : error;
         }
     }
 }

@@ -8,7 +8,7 @@ const STATES = ["suspended", "pending", "running", "any"];
 const OPTIONS = {
     peers: { short: "p", value: "FILE", text: "the peers file" },
     name: { short: "n", value: "NAME", text: "the name of this machine's replica" },
-    data: { value: "DIR", text: "the data directory" },
+    data: { value: "DIR", text: "the data directory, in place of a peers file and a key" },
     key: { value: "FILE", text: "the secret key file" },
     program: { value: "NAME", text: "the name under which the service is stored" },
     call: { value: "NAME", text: "select the timers or tasks of this function" },

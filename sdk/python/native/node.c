@@ -83,28 +83,35 @@ static bool keep_reload(struct py_node *self, PyObject *source, const char *key_
     return false;
 }
 
+static int to_optional_peers(PyObject *value, void *peers)
+{
+    return value == Py_None || py_to_peers(value, peers);
+}
+
 static PyObject *node_open(struct py_node *self, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"peers",       "name",      "via",
-                            "key",         "listen",    "data_dir",
-                            "message_max", "log_level", "stop_snapshot_ms",
-                            "has_events",  "reload",    "reload_key",
-                            NULL};
+    static char *names[] = {"peers",         "name",      "via",
+                            "key",           "listen",    "data_dir",
+                            "message_max",   "log_level", "stop_snapshot_ms",
+                            "has_events",    "reload",    "reload_key",
+                            "local_replica", NULL};
     struct zmqnet_options options = {.queued = true};
-    const zmqnet_peers *peers;
+    const zmqnet_peers *peers = NULL;
     const char *data_dir = NULL, *reload_key = NULL;
     Py_ssize_t message_max = 0;
     int log_level = 0, has_events = false;
     PyObject *reload = Py_None;
     if (self->node)
         return PyErr_Format(PyExc_ValueError, "the node is already open");
-    if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&|$O&O&O&O&O&niIpOO&", names, py_to_peers, &peers, py_to_name,
-            &options.name, py_to_name, &options.via, py_to_name, &options.key, py_to_name,
-            &options.listen, py_to_name, &data_dir, &message_max, &log_level,
-            &options.stop_snapshot_ms, &has_events, &reload, py_to_name, &reload_key) ||
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&|$O&O&O&O&O&niIpOO&O&", names,
+                                     to_optional_peers, &peers, py_to_name, &options.name,
+                                     py_to_name, &options.via, py_to_name, &options.key, py_to_name,
+                                     &options.listen, py_to_name, &data_dir, &message_max,
+                                     &log_level, &options.stop_snapshot_ms, &has_events, &reload,
+                                     py_to_name, &reload_key, py_to_name, &options.local_replica) ||
         !keep_reload(self, reload, reload_key, &options))
         return NULL;
+    options.data_dir = options.name ? NULL : data_dir;
     options.message_max = (size_t)message_max;
     options.log_level = (enum zmqnet_level)log_level;
     options.on_event = has_events ? py_post_event : NULL;

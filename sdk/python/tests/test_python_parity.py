@@ -33,6 +33,8 @@ COUNTERPARTS = {
     "new_key": "key_new",
     "Client": "open options.queued",
     "Client(via)": "options.via",
+    "Client(data_dir)": "options.data_dir",
+    "Client(local_replica)": "options.local_replica",
     "Client(key)": "options.key",
     "Client(message_max)": "options.message_max",
     "Client.close": "close",

@@ -11,6 +11,7 @@ import pytest
 
 from support import env, python
 from support.disks import file_system, full, nearly_full
+from support.log import Log, texts
 from support.mesh import Mesh
 from support.proc import zmqnet
 from support.wait import holds_for, wait_until
@@ -697,3 +698,40 @@ def test_mypy_checks_arguments_and_results(tmp_path):
     assert set(map(int, re.findall(r"^typed.py:(\d+): error", done.stdout, re.M))) == wrong, (
         done.stdout + done.stderr
     )
+
+
+# ---- the local socket ----
+
+
+def test_old_code_does_not_take_migrated_data_back():
+    with Mesh(1, run=0) as mesh:
+        old = Program(mesh, V1)
+        assert old("shop.call(Shop.add, 'tea')") == "1"
+        new = Program(mesh, V2)
+        assert new("shop.call(Shop.count)") == "1000000"
+        new.proc.kill()
+        wait_until(lambda: old.proc.err.matching("version"), 30, "the old code says why it fails")
+        assert not old("shop.using(timeout=1).call(Shop.add, 'tea')").isdigit()
+        assert Program(mesh, V2)("shop.call(Shop.count)") == "1000000"
+        assert old("shop.call(Shop.left, 'tea')") == "1"
+
+
+FORKING_CLIENT = """
+import os, zmqnet
+client = zmqnet.Client(data_dir="alpha", timeout=60)
+os.chdir("/")
+client.append("before")
+if os.fork() == 0:
+    client.append("child")
+    os._exit(0)
+assert os.wait()[1] == 0
+client.append("after")
+client.reload("alpha")
+"""
+
+
+def test_a_client_of_the_socket_survives_chdir_and_fork():
+    with Log(keyed=True) as log:
+        log.begin(*log.names)
+        assert python.start(log, FORKING_CLIENT).wait(60) == 0
+        assert texts(log.wait_equal(3)) == ["before", "child", "after"]

@@ -135,7 +135,12 @@ def add_program(p: Parser) -> None:
 def add_place(p: Parser) -> None:
     p.add_argument("-p", "--peers", metavar="FILE", help="the peers file")
     p.add_argument("-n", "--name", help="the name of this machine's replica")
-    p.add_argument("--data", dest="data_dir", metavar="DIR", help="the data directory")
+    p.add_argument(
+        "--data",
+        dest="data_dir",
+        metavar="DIR",
+        help="the data directory, whose running replica a tool reaches without a peers file or key",
+    )
     p.add_argument("--key", dest="key_file", metavar="FILE", help="the secret key file")
     add_program(p)
 

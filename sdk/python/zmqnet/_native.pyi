@@ -161,7 +161,7 @@ def read_receipt(unread: object, /) -> Fields: ...
 class Node:
     def open(
         self,
-        peers: PeersFile,
+        peers: PeersFile | None,
         *,
         name: Name = None,
         via: Name = None,
@@ -174,6 +174,7 @@ class Node:
         has_events: bool = False,
         reload: Callable[[bool], Outcome] | Name = None,
         reload_key: Name = None,
+        local_replica: Name = None,
     ) -> Outcome:
         """`reload` is a function that gets `force`, or the path of the peers file."""
     def close(self) -> None: ...

@@ -115,13 +115,13 @@ class Node:
 
     def __init__(
         self,
-        peers: Path | Peers,
+        peers: Path | Peers | None,
         key: Path | None,
         timeout: float | None,
         message_max: int | None,
     ) -> None:
         self._default_timeout_ms = to_ms(timeout)
-        self._source: str | Peers = peers if isinstance(peers, Peers) else os.fspath(peers)
+        self._source = peers if peers is None or isinstance(peers, Peers) else os.fspath(peers)
         self._key = key
         self._timeout = timeout
         self._message_max = 0
@@ -410,12 +410,12 @@ class Node:
             options["reload"] = os.fsencode(self._source)
             options["reload_key"] = self._key_path() if self._key else None
         options |= {"key": self._key_path(), "message_max": self._message_max}
-        check(*self._handle.node.open(peers._file, **options))
+        check(*self._handle.node.open(peers._file if peers else None, **options))
 
     def _key_path(self) -> bytes | None:
         if self._key:
             return os.fsencode(self._key)
-        if isinstance(self._source, Peers):
+        if not isinstance(self._source, str):
             return None
         beside = pathlib.Path(self._source).parent / "keys" / f"{self.name or 'client'}.key"
         return os.fsencode(beside) if beside.exists() else None
@@ -545,7 +545,8 @@ os.register_at_fork(after_in_child=after_fork)
 class Client(Node):
     """A client of a mesh. It makes calls through the replicas, and is not a replica itself.
 
-    peers        The path of a peers file, or a Peers object.
+    peers        The path of a peers file, or a Peers object. It can be omitted with `data_dir`,
+                 whose replica must then be running, and is asked for its peers file.
     via          The name of the only replica to call through. By default the client uses any
                  replica.
     key          The client's key file, if the mesh uses keys. The default is keys/client.key in the
@@ -553,23 +554,34 @@ class Client(Node):
     timeout      How many seconds a call may take (default: 6).
     log          The name of the replicated log to use. It can be omitted if there is only one log.
     message_max  The size limit of a message or a reply in bytes, up to 64 MiB (default: 16 MiB).
+    data_dir     The data directory of a replica or a service on this machine. The client connects
+                 to the socket in that directory, and has an operator's rights.
+    local_replica
+                 The name of the replica in `data_dir`. The client then reaches the other replicas
+                 over the network, with `key`. By default the local replica relays the connections
+                 to the other replicas, so the client needs neither the network nor a key.
 
     Raises Error if the peers file or the key is invalid. Any number of threads and event loops may
     share a client, and a child process may continue to use it after fork()."""
 
     def __init__(
         self,
-        peers: Path | Peers,
+        peers: Path | Peers | None = None,
         via: str | None = None,
         key: Path | None = None,
         timeout: float | None = None,
         log: str | None = None,
         *,
         message_max: int | None = None,
+        data_dir: Path | None = None,
+        local_replica: str | None = None,
     ) -> None:
+        if peers is None and data_dir is None:
+            raise TypeError("a Client needs `peers`, or the `data_dir` of a running replica")
         super().__init__(peers, key, timeout, message_max)
         self._log = log
-        self._open(via=via, log_level=NO_LOGGING)
+        directory = None if data_dir is None else os.fsencode(data_dir)
+        self._open(via=via, log_level=NO_LOGGING, data_dir=directory, local_replica=local_replica)
         self._finalizer = weakref.finalize(self, close_client, self._handle, self._calls)
 
     def trace(self, name: str, id: str, *, timeout: float | None = None) -> Status:

@@ -58,12 +58,13 @@ def _launcher(language):
 
 
 class Driver:
-    """A process that runs one service, in a sandbox or as a replica."""
+    """A process that runs one service, in a sandbox or as a replica. `before` is put in front of
+    its command."""
 
-    def __init__(self, mesh, language, **environment):
+    def __init__(self, mesh, language, before=(), **environment):
         self.language = language
         argv, inherited = _launcher(language)
-        self.proc = mesh.spawn(*argv, extra_env=inherited | environment)
+        self.proc = mesh.spawn(*before, *argv, extra_env=inherited | environment)
         self._replies_n = 0
 
     def send(self, request, **members):

@@ -3,7 +3,8 @@
 replica while this process is elected.
 
 All calls go through a client, also in the process that is the replica. So their retries, with
-the retry tokens that make them count once, outlast any number of takeovers."""
+the retry tokens that make them count once, outlast any number of takeovers. The client reaches
+that replica through the socket in the data directory, and the other replicas over the network."""
 
 from __future__ import annotations
 
@@ -22,7 +23,6 @@ from .. import _threads, node
 from .._answers import logger
 from .._explain import Facts, explain
 from .._threads import Mailbox, Thread, locked
-from ..node import Client
 from ..peers import Peers
 from ..results import Error
 from . import deploy, process
@@ -90,7 +90,7 @@ class Host:
         settings = self.settings
         # The removal of an unlisted member may need its vote. Only the log knows its members.
         may_be_member = settings.is_candidate and services_in(settings.directory)
-        if not settings.is_solo and not may_be_member:
+        if not (settings.is_solo or settings.asks_for_peers or may_be_member):
             self._check_listed()  # before anything is created
         if settings.is_candidate:
             process.check_uwsgi_threads()
@@ -104,7 +104,7 @@ class Host:
             self._election.make_peers(needs_port=False)
         self._peers_stamp = stamp_of(settings.peers)
         for service in self.services:
-            service.client = Client(settings.peers, key=settings.key_file, log=service.program)
+            service.client = settings.connect(service.program)
             # At exit, close_all() closes it after the last task has made its calls.
             service.client._finalizer.atexit = False
 
@@ -240,7 +240,7 @@ class Host:
     def _follow_peers(self) -> None:
         """`zmqnet reload` reaches only replicas."""
         stamp = stamp_of(self.settings.peers)
-        if stamp != self._peers_stamp:
+        if stamp != self._peers_stamp and not self.settings.asks_for_peers:
             self._peers_stamp = stamp
             with contextlib.suppress(Error):  # half written; the replica reports a wrong one
                 for service in self.services:
@@ -249,7 +249,7 @@ class Host:
     def _ask_service(self) -> None:
         """By a client of its own: a blocking call would take ours from the program's event loop."""
         settings = self.settings
-        with Client(settings.peers, key=settings.key_file) as client:
+        with settings.connect() as client:
             try:
                 results = [
                     client.read(SCHEMA_QUERY, log=p, timeout=ASK_SECONDS) for p in self._programs

@@ -88,7 +88,8 @@ def open(
     key_file           The key file. The default is keys/NAME.key in the directory of the peers
                        file, if that key file exists.
     replica            If False, this process is only a client, for example of a replica that
-                       `python -m zmqnet serve` runs.
+                       `python -m zmqnet serve` runs. With `data_dir`, it needs neither a peers file
+                       nor a key.
     timeout            How many seconds a call may take, including its retries. The maximum is 300.
     ready_timeout      How many seconds to wait for the service to become ready. By default there is
                        no limit.
@@ -323,7 +324,14 @@ def settings_of(programs: list[str], options: Options) -> Settings:
     file = path_of(options["peers"], "ZMQNET_PEERS") or path_of(None, "PEERS_PATH")
     directory = path_of(options["data_dir"], "ZMQNET_DATA") or default_directory(programs)
     key = path_of(options["key_file"], "ZMQNET_KEY")
+    # A peers file or a key may mean another mesh, or fewer rights, than ZMQNET_DATA does.
+    means_directory = bool(options["data_dir"]) or not (file or key)
     is_solo = not file and not name
+    is_of_named = os.path.exists(directory / "log") and not os.path.exists(directory / "peers.json")
+    asks_for_peers = is_solo and is_of_named and not options["replica"] and not key
+    asks_for_peers &= bool(options["data_dir"]) or not os.path.exists("peers.json")
+    if asks_for_peers:
+        is_solo, file = False, directory
     if is_solo and os.path.exists("peers.json") and not (directory / "peers.json").exists():
         is_solo = options["replica"]  # a client has no other service to mean
         if is_solo:
@@ -340,4 +348,16 @@ def settings_of(programs: list[str], options: Options) -> Settings:
         "stop_snapshot_timeout": options["stop_snapshot_timeout"],
     }
     is_candidate = options["replica"] and bool(name)
-    return Settings(file, name, key, directory, is_solo, is_candidate, False, of_replica)
+    uses_socket = bool(name) and (is_candidate or is_solo or means_directory)
+    return Settings(
+        file,
+        name,
+        key,
+        directory,
+        is_solo,
+        is_candidate,
+        False,
+        of_replica,
+        uses_socket,
+        asks_for_peers,
+    )

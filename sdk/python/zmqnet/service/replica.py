@@ -25,7 +25,7 @@ from .._threads import Mailbox
 from ..log import Log
 from ..node import Client
 from ..replica import Replica
-from ..results import Error, Refused
+from ..results import Error, NeverSent, Refused
 from ..status import LogEvent, Status
 from . import deploy, metrics
 from .deadline import Watchdog
@@ -45,6 +45,8 @@ STEP_SECONDS = lib.TIMEOUT_MAX_MS / 1000  # which limits a migration
 ASK_SECONDS = 1.0
 REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replica is joining
 METRICS_SECONDS = 1.0
+RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the local replica
+RESTART_POLL_SECONDS = 0.05
 BACKLOG_QUERY = b'{"admin":"backlog"}'
 STATELESS_ROLES = ("witness", "none")
 
@@ -61,6 +63,26 @@ class Settings:
     is_candidate: bool  # for running the replica
     is_dedicated: bool  # and this process does nothing else
     options: dict[str, typing.Any]  # further options of the Replica
+    uses_socket: bool  # calls reach the replica `name` through the socket in the directory
+    # All calls go through that socket, and the replica there supplies the peers file. `peers` is
+    # then the directory, and is used only in messages.
+    asks_for_peers: bool
+
+    def connect(self, log: str | None = None) -> Client:
+        """With `asks_for_peers`, raises NeverSent if the replica does not start in time."""
+        if not self.asks_for_peers:
+            directory, name = (self.directory, self.name) if self.uses_socket else (None, None)
+            return Client(
+                self.peers, key=self.key_file, log=log, data_dir=directory, local_replica=name
+            )
+        deadline = time.monotonic() + RESTART_SECONDS
+        while True:
+            try:
+                return Client(log=log, data_dir=self.directory)
+            except NeverSent:
+                if time.monotonic() > deadline:
+                    raise
+            time.sleep(RESTART_POLL_SECONDS)
 
 
 @dataclasses.dataclass(eq=False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import dataclasses
 import functools
 import importlib
 import json
@@ -18,7 +19,7 @@ from pydantic_core import to_json
 from .. import _native as lib
 from .._explain import Facts, explain
 from ..node import Client
-from ..results import Error, Unknown
+from ..results import Error, NeverSent, Unknown
 from ..service import opening
 from ..service.definition import Definition
 from ..service.executor import NOT_YET
@@ -77,6 +78,7 @@ class Target:
         self.classes: tuple[type, ...] = ()  # that are opened together
         self.name: str = self.options["program"] or arguments.service
         self._names = [self.name]
+        self._typed = options_of(arguments)
         if needs_class or ":" in arguments.service:
             self._load(arguments)
 
@@ -102,16 +104,42 @@ class Target:
         with as_usage_errors():
             return opening.settings_of(self._names, self.options | {"replica": False})
 
+    def _uses_only_socket(self) -> bool:
+        """As in the command `zmqnet`: --data outranks the environment and the module, and otherwise
+        any peers file or key outranks the data directory."""
+        if "peers" in self._typed or "key_file" in self._typed:
+            return False
+        if "data_dir" in self._typed or self.settings.is_solo:
+            return True
+        has_variable = any(map(os.environ.get, ("ZMQNET_PEERS", "PEERS_PATH", "ZMQNET_KEY")))
+        if has_variable or self.options["peers"] or self.options["key_file"]:
+            return False
+        return bool(self.options["data_dir"] or os.environ.get("ZMQNET_DATA"))
+
+    @functools.cached_property
+    def _route(self) -> Settings:
+        settings = self.settings
+        if not self._uses_only_socket():
+            return settings
+        return dataclasses.replace(settings, peers=settings.directory, asks_for_peers=True)
+
     @functools.cached_property
     def client(self) -> Client:
-        settings = self.settings
-        if settings.is_solo and not settings.peers.exists():
+        route = self._route
+        if (route.asks_for_peers or route.is_solo) and not route.directory.exists():
             raise Error(
-                f"there is no service in {settings.directory}. Give the peers file of {self.name} "
-                "with -p, or the directory of its only replica with --data",
+                f"there is no service in {route.directory}. Give the peers file of {self.name} "
+                "with -p, or the directory of a running replica with --data",
                 lib.ECONFIG,
             )
-        return Client(settings.peers, key=settings.key_file, log=self.name)
+        try:
+            return route.connect(self.name)
+        except NeverSent as error:
+            raise self._not_running(error) from None
+
+    def _not_running(self, error: Error) -> Error:
+        text = f"{self.name} does not answer through {self._route.peers}"
+        return Error(f"{text}, but this tool needs a running service: {error}", error.status)
 
     def query(self, request: Json) -> Json:
         return self._send(to_json(request), is_command=False)
@@ -133,18 +161,16 @@ class Target:
             except Error as error:
                 explain(error, Facts("request", size=len(body), is_service=True))
                 if error.status == lib.ENOLOG:
+                    option = "--data" if self._route.asks_for_peers else "-p"
                     raise Error(
                         f"the replicas run no service named {self.name}. A service is named after "
                         "its class. To list the services, run: "
-                        f"zmqnet -p {self.settings.peers} status",
+                        f"zmqnet {option} {self._route.peers} status",
                         lib.ECONFIG,
                     ) from None
                 if not is_transient(error, is_command) and getattr(error, "code", 0) != NOT_YET:
                     raise
                 if time.monotonic() + 2 * PAUSE_SECONDS > deadline:
-                    text = f"{self.name} does not answer through {self.settings.peers}"
-                    raise Error(
-                        f"{text}, but this tool needs a running service: {error}", error.status
-                    ) from None
+                    raise self._not_running(error) from None
                 unknown = error if isinstance(error, Unknown) else None
             pause(PAUSE_SECONDS)
