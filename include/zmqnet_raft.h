@@ -62,6 +62,7 @@
 
 #include <stdio.h>
 #include <zmqnet.h>
+#include <zmqnet_health.h>
 #include <zmqnet_txn.h>
 
 #ifdef __cplusplus

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The health of an installation, as data that a program can show to its users:
+ *
+ *     zmqnet_health *health;
+ *     if (zmqnet_health_get(node, NULL, 0, &health) == 0) {
+ *         puts(health->summary);     "Writes have stopped, because only 1 of 3 machines is ..."
+ *         zmqnet_health_free(&health);
+ *     }
+ *
+ * `zmqnet status`, the status page and the metrics show the same report. In a report, a machine is
+ * a replica of the peers file. docs/guides/health.md is the guide.
+ */
+#ifndef ZMQNET_HEALTH_H
+#define ZMQNET_HEALTH_H
+
+#include <zmqnet.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* The verdicts, from the best to the worst, as X(name, value, text).
+ * HEALTHY      everything works
+ * DEGRADED     writes succeed, but something is wrong, or is still being repaired
+ * UNAVAILABLE  writes fail in some log or shard. A mesh without a log is unavailable if no replica
+ *              reaches a majority */
+#define ZMQNET_VERDICTS(X)                                                                         \
+    X(HEALTHY, 1, "healthy")                                                                       \
+    X(DEGRADED, 2, "degraded")                                                                     \
+    X(UNAVAILABLE, 3, "unavailable")
+
+enum zmqnet_verdict {
+#define ZMQNET_VERDICT_ENUM(name, value, text) ZMQNET_VERDICT_##name = value,
+    ZMQNET_VERDICTS(ZMQNET_VERDICT_ENUM)
+#undef ZMQNET_VERDICT_ENUM
+};
+
+/* The codes of problems, as X(name, value, text, verdict). The value and the text of a code never
+ * change, and later versions may add codes. `verdict` is the best verdict that a report with this
+ * problem can have. A report lists its problems in the order of this list, so the consequence comes
+ * before its causes. docs/guides/runbook.md explains each code under its text. */
+#define ZMQNET_PROBLEMS(X)                                                                         \
+    /* Why writes have stopped. A log has at most one of these. */                                 \
+    X(NO_ANSWER, 1, "no_answer", UNAVAILABLE)                                                      \
+    X(CONFLICT, 2, "conflict", UNAVAILABLE)                                                        \
+    X(NOT_SET_UP, 3, "not_set_up", UNAVAILABLE)                                                    \
+    X(MAJORITY_LOST, 4, "majority_lost", UNAVAILABLE)                                              \
+    X(NO_MAJORITY, 5, "no_majority", UNAVAILABLE)                                                  \
+    X(LATEST_DATA_MISSING, 6, "latest_data_missing", UNAVAILABLE)                                  \
+    X(NO_LEADER, 7, "no_leader", UNAVAILABLE)                                                      \
+    X(NO_SPACE, 8, "no_space", UNAVAILABLE)                                                        \
+    X(NOT_SERVING, 9, "not_serving", UNAVAILABLE)                                                  \
+    X(SHARDS_UNAVAILABLE, 10, "shards_unavailable", UNAVAILABLE)                                   \
+    /* The data is at risk. */                                                                     \
+    X(ONE_COPY, 11, "one_copy", DEGRADED)                                                          \
+    X(UNRELATED_DATA, 12, "unrelated_data", DEGRADED)                                              \
+    X(DIVERGED, 13, "diverged", DEGRADED)                                                          \
+    X(REPLAY_DIVERGED, 14, "replay_diverged", DEGRADED)                                            \
+    /* A machine does not do its work. */                                                          \
+    X(MACHINE_REMOVED, 15, "machine_removed", DEGRADED)                                            \
+    X(SUPERSEDED, 16, "superseded", DEGRADED)                                                      \
+    X(MACHINE_BLOCKED, 17, "machine_blocked", DEGRADED)                                            \
+    X(DISK_FAILED, 18, "disk_failed", DEGRADED)                                                    \
+    X(CANNOT_APPLY, 19, "cannot_apply", DEGRADED)                                                  \
+    X(STUCK, 20, "stuck", DEGRADED)                                                                \
+    X(MACHINE_DOWN, 21, "machine_down", DEGRADED)                                                  \
+    X(UNLISTED_VOTER_DOWN, 22, "unlisted_voter_down", DEGRADED)                                    \
+    X(LOG_NOT_OPEN, 23, "log_not_open", DEGRADED)                                                  \
+    X(LINK_DOWN, 24, "link_down", DEGRADED)                                                        \
+    X(CUT_OFF, 25, "cut_off", DEGRADED)                                                            \
+    X(SHARDS_DEGRADED, 26, "shards_degraded", DEGRADED)                                            \
+    /* The program, space, clocks and the configuration. */                                        \
+    X(PROGRAM, 27, "program", DEGRADED)                                                            \
+    X(QUERY_SUSPENDED, 28, "query_suspended", DEGRADED)                                            \
+    X(DISK_FULL, 29, "disk_full", DEGRADED)                                                        \
+    X(STORE_FULL, 30, "store_full", DEGRADED)                                                      \
+    X(SNAPSHOTS_FAIL, 31, "snapshots_fail", DEGRADED)                                              \
+    X(TIME_STOPPED, 32, "time_stopped", DEGRADED)                                                  \
+    X(CLOCK_SKEW, 33, "clock_skew", DEGRADED)                                                      \
+    X(LARGE_PACKETS_LOST, 34, "large_packets_lost", DEGRADED)                                      \
+    X(KEYS_DIFFER, 35, "keys_differ", DEGRADED)                                                    \
+    X(MACHINES_DIFFER, 36, "machines_differ", DEGRADED)                                            \
+    X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                              \
+    /* These usually end by themselves. */                                                         \
+    X(LAGGING, 38, "lagging", DEGRADED)                                                            \
+    X(CATCHING_UP, 39, "catching_up", DEGRADED)                                                    \
+    X(CHANGING, 40, "changing", DEGRADED)                                                          \
+    X(STARTING, 41, "starting", DEGRADED)                                                          \
+    /* These may be intended. */                                                                   \
+    X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                       \
+    X(UPGRADE_PENDING, 43, "upgrade_pending", HEALTHY)
+
+enum zmqnet_problem_code {
+#define ZMQNET_PROBLEM_ENUM(name, value, text, verdict) ZMQNET_PROBLEM_##name = value,
+    ZMQNET_PROBLEMS(ZMQNET_PROBLEM_ENUM)
+#undef ZMQNET_PROBLEM_ENUM
+};
+
+/* Get the text of a verdict, or of the code of a problem.
+ * Returns a static string, which is "?" for an unknown value.
+ * Any thread. Does not block. */
+ZMQNET_API const char *zmqnet_verdict_name(enum zmqnet_verdict verdict);
+ZMQNET_API const char *zmqnet_problem_name(enum zmqnet_problem_code code);
+
+/* One problem. Strings are never NULL, and are one line of UTF-8 without control characters. The
+ * wording of `text` and `remedy` may change in any version, so a program must act on `code`. */
+struct zmqnet_problem {
+    enum zmqnet_problem_code code;
+    const char *machine; /* the machine that has the problem, or "" if it is not about one */
+    const char *log;     /* the log that has the problem, or "" if it is not about one log */
+    /* The problem will not end unless somebody acts. A problem that usually ends by itself, such as
+     * an election or the restart of a machine, needs a person once it has lasted for 30 s. */
+    bool needs_person;
+    /* A sentence for the users of a product. It mentions neither zmqnet nor its commands. */
+    const char *text;
+    /* For the operator: the technical details, and what to do. It may name commands of zmqnet. */
+    const char *remedy;
+};
+
+/* One machine of the installation. */
+struct zmqnet_member {
+    const char *name;
+    /* The machine's role in the log. If the report covers several logs, this is the role in the
+     * first log in which the machine has one. */
+    enum zmqnet_role role;
+    bool is_up;     /* the machine has answered, or a machine that has answered reaches it */
+    bool is_ready;  /* the machine is up, and does the work of its role in every log */
+    bool is_leader; /* the machine leads a log or a shard */
+};
+
+/* A health report. Read only. All pointers are valid until zmqnet_health_free(). */
+typedef struct zmqnet_health {
+    enum zmqnet_verdict verdict;
+    /* A few sentences for the users of a product: the consequence, and then the main causes. */
+    const char *summary;
+    bool needs_person; /* some problem needs a person */
+    /* How many more machines may fail, whichever they are, before writes stop. It is 0 for a
+     * healthy installation of one or two machines, and whenever the verdict is UNAVAILABLE. */
+    uint32_t may_fail_n;
+    size_t members_n;  /* every replica of the peers file, in the order of that file */
+    size_t problems_n; /* at most 256; the least important problems are left out */
+} zmqnet_health;
+
+/* Get the i-th member or problem of a report.
+ * Returns a pointer that the report owns, or NULL if `i` is out of range.
+ * Any thread. Does not block. */
+ZMQNET_API const struct zmqnet_member *zmqnet_health_member(const zmqnet_health *health, size_t i);
+ZMQNET_API const struct zmqnet_problem *zmqnet_health_problem(const zmqnet_health *health,
+                                                              size_t i);
+
+#define ZMQNET_HEALTH_TIMEOUT_MS 2000
+
+/* Ask the replicas for their status, and diagnose the installation. The call needs neither a leader
+ * nor a majority. A replica that does not answer is a problem in the report, and not an error. Each
+ * call makes its own connections, so do not call this function more than about once a second.
+ * node        a client, which asks every replica, and need not have been started. Or a running
+ *             replica, which asks the replicas that have a role in one of its logs, and judges the
+ *             other replicas by its connections to them.
+ * log         the name of the only log to examine, or NULL for all logs.
+ * timeout_ms  how long to wait for a replica that neither answers nor refuses the connection,
+ *             1..ZMQNET_TIMEOUT_MAX_MS, or 0 for ZMQNET_HEALTH_TIMEOUT_MS.
+ * health      on success, receives the report. Free it with zmqnet_health_free().
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM, ZMQNET_ENOFILE,
+ * ZMQNET_ESYSTEM, or:
+ * ZMQNET_EDEADLK  the function was called from a callback
+ * ZMQNET_ESTATE   the node is a replica that has not been started, or is in a child of fork()
+ * Any thread, but not a callback. Blocks for at most timeout_ms, plus one turn of the loop. Calling
+ * zmqnet_stop() or zmqnet_close() in another thread ends the call. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_health_get(zmqnet_node *node, const char *log,
+                                                uint32_t timeout_ms, zmqnet_health **health);
+
+/* Free *health and set it to NULL. Does nothing if *health is NULL.
+ * Any thread. Does not block. */
+ZMQNET_API void zmqnet_health_free(zmqnet_health **health);
+
+#ifdef __cplusplus
+}
+#endif
+#endif
