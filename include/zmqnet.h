@@ -1224,6 +1224,16 @@ struct zmqnet_raft_status {
     /* Calls fail with ECONFLICT, because an unrelated log might also be serving. The conflict ends
      * when the replicas of one of the two logs stop. */
     bool conflict;
+
+    /* The enum zmqnet_problem_code (zmqnet_health.h) under which a health report lists `problem`,
+     * or 0 if `problem` is "". */
+    uint32_t problem_code;
+    /* How long the replica has not been ready, or has known of an unavailable shard. Always 0 in
+     * zmqnet_raft_status_get(). */
+    uint32_t waiting_s;
+    /* The text of the event that keeps this replica from becoming ready, or "". That event is
+     * either fatal or of the kind WAITING. Always "" in zmqnet_raft_status_get(). */
+    const char *blocker;
 };
 
 /* Get the i-th member from the status of a log.

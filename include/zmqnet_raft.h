@@ -873,7 +873,8 @@ ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_sta
                                        size_t size);
 
 /* Report a problem in the program that an operator must solve, such as a failed migration. While
- * the problem is set, `zmqnet status` shows it and fails, and `zmqnet wait --log` does not succeed.
+ * the problem is set, the health report lists it as ZMQNET_PROBLEM_PROGRAM, with the text in its
+ * remedy, and `zmqnet wait --log` does not succeed.
  * The replica stays ready and continues to serve. The problem is not replicated. It remains set at
  * this replica until the program clears it here, or until the process restarts.
  * raft       a log. Passing a shard sets the problem for the shard's whole log.

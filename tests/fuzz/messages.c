@@ -57,7 +57,7 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
 #define SAME_ROLE SAME_NUMBER
 #define SAME_NAME(member) same_text(a->member, b->member)
 #define SAME_NAMES SAME_NAME
-#define SAME_MAP SAME_NAME
+#define SAME_LONG_TEXT SAME_NAME
 #define SAME_MEMBERS(member) SAME_NUMBER(member##_n)
 
 static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_raft_member *b)

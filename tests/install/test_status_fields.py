@@ -21,7 +21,7 @@ TYPES = {
     "ROLE": ("enum zmqnet_role", "uint32", "str", "Role"),
     "NAME": ("const char", "string", "str", "string"),
     "NAMES": ("const char", "string", "str", "string"),
-    "MAP": ("const char", "string", "str", "string"),
+    "LONG_TEXT": ("const char", "string", "str", "string"),
     "MEMBERS": ("const struct zmqnet_raft_member", "repeated LogMember", "dict", "LogMember"),
 }
 

@@ -217,6 +217,12 @@ class LogStatus:
     """The peers that have an unrelated log of the same name."""
     conflict: bool
     """Calls fail with ECONFLICT until the replicas of one of two unrelated logs stop."""
+    problem_code: int
+    """The value of the code under which a health report lists `problem`, or 0."""
+    waiting_s: int
+    """How long the replica has not been ready, or has known of an unavailable shard."""
+    blocker: str
+    """Why the log waits for an operator or has stopped at this replica, or ""."""
     # END GENERATED
 
 

@@ -10,14 +10,16 @@
 #include "disk/driver/logstore.h"
 #include "log/actor/actor.h"
 
+#define ZN_EVENT_TEXT_MAX 512
+
 struct zn_raft_event {
     enum zmqnet_raft_event_kind kind; /* 0 means that there is no event */
     bool is_fatal;
     /* Every group of the log may report this same event, so the owner may skip repetitions. */
     bool is_about_log;
     uint64_t index;
-    char text[512];
-    /* If `is_about_log` is set: the length of the path at the start of `text`. */
+    char text[ZN_EVENT_TEXT_MAX];
+    /* The length of the path at the start of `text`, or 0 if the path is part of the sentence. */
     uint32_t prefix_bytes;
     char log[ZN_NAME_MAX + 1];
 };

@@ -18,6 +18,7 @@
  *   shards/shard.c             one shard: its group's options, and what the group asks of the log
  *   shards/generations.c       the latest generation of each shard
  *   shards/shard_map.c         which replicas hold and lead which shards
+ *   blocker.c                  keeps the event that says why a log cannot run
  *
  * The files in shards/ are for sharded logs. A plain log uses only shards/startup.c, to check that
  * its directory and its peers file have no shards.
@@ -29,6 +30,7 @@
 #include "log/actor/runtime.h"
 #include "log/apply/applier.h"
 #include "log/group/group.h"
+#include "log/host/blocker.h"
 #include "log/host/limits.h"
 #include "log/host/log.h"
 #include "log/protocols/health.h"
@@ -68,6 +70,9 @@ struct zn_log {
      * The last status points to `shown_problem`, which belongs to the loop. */
     pthread_mutex_t problem_lock;
     char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
+    enum zmqnet_problem_code problem_code; /* under the lock, too */
+
+    struct zn_blocker blocker;
 
     bool is_closing;  /* the program has closed the log while the loop runs */
     bool is_released; /* the log's threads are joined, and its files are closed */
@@ -160,6 +165,8 @@ struct zn_log_summary {
      * line. */
     uint32_t unavailable_n, impaired_n, degraded_n;
     uint64_t next_line_us;
+
+    uint64_t unavailable_since_us; /* since when some shard is unavailable; 0: none is */
 };
 
 struct zn_log_bootstrap {

@@ -58,6 +58,10 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
  * zmqnet_raft_open(), and before the node runs. `arg` must stay valid until the log is closed. */
 void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg);
 
+/* Like zmqnet_raft_set_problem(), with the code under which a health report lists the text. The
+ * packages use it for the problems of a service. A log has one such problem at a time. */
+void zn_log_set_problem(zmqnet_raft *raft, enum zmqnet_problem_code code, const char *text);
+
 /* Looks up the contact of the named replica in the last configuration of a log in the data
  * directory. Returns false if no log can need that replica's vote. Blocks, and changes nothing. */
 bool zn_log_find_contact(const char *path, const char *name, struct zn_contact *contact);

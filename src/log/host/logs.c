@@ -267,7 +267,9 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
         zn_log_status_get(&log->handle, status);
         zn_mutex_lock(&log->problem_lock);
         status->problem = memcpy(log->shown_problem, log->problem, sizeof log->problem);
+        status->problem_code = log->problem_code;
         zn_mutex_unlock(&log->problem_lock);
+        zn_blocker_describe(log, zn_node_now_us(logs->node), status);
         /* A former member may still hold its records, but they do not change any more. */
         if (!log->shards && !log->handle.calls->view.keeps_state)
             status->records = status->records_bytes = status->records_bytes_max = 0;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'blocker.c': ['cold'],
   'groups.c': [],
   'log.c': [],
   'logs.c': ['marked'],

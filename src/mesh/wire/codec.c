@@ -32,7 +32,7 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 #define STRING_MAX(type, ...) +STRING_MAX_##type
 #define STRING_MAX_NAME ZN_NAME_MAX
 #define STRING_MAX_NAMES ZN_NAME_LIST_MAX
-#define STRING_MAX_MAP ZN_SHARDS_MAX
+#define STRING_MAX_LONG_TEXT ZN_SHARDS_MAX
 #define STRING_MAX_NUMBER 0
 #define STRING_MAX_BOOL 0
 #define STRING_MAX_ERRNO 0
@@ -108,7 +108,7 @@ static __attribute__((noinline)) void put_status_text(struct zn_out *o, unsigned
 #define PUT_FIXED64(number, member) zn_proto_put_fixed64(o, number, m->member)
 #define PUT_NAME(number, member) PUT_TEXT(o, number, m->member, ZN_NAME_MAX)
 #define PUT_NAMES(number, member) PUT_TEXT(o, number, m->member, ZN_NAME_LIST_MAX)
-#define PUT_MAP(number, member) PUT_TEXT(o, number, m->member, ZN_SHARDS_MAX)
+#define PUT_LONG_TEXT(number, member) PUT_TEXT(o, number, m->member, ZN_SHARDS_MAX)
 #define PUT_ENDPOINT(number, member) PUT_TEXT(o, number, m->member, ZN_ENDPOINT_MAX)
 #define PUT_BODY(number, member)                                                                   \
     zn_proto_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
@@ -346,7 +346,7 @@ static __attribute__((noinline)) struct zn_span take_status_bytes(struct zn_span
     READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_NAME_MAX))
 #define READ_NAMES(number, member)                                                                 \
     READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_NAME_LIST_MAX))
-#define READ_MAP(number, member)                                                                   \
+#define READ_LONG_TEXT(number, member)                                                             \
     READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_SHARDS_MAX))
 #define READ_ENDPOINT(number, member)                                                              \
     READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_ENDPOINT_MAX))

@@ -35,13 +35,15 @@
  * ROLE     enum zmqnet_role          its name
  * NAME     up to ZN_NAME_MAX         a string
  * NAMES    up to ZN_NAME_LIST_MAX    a string          1 unless it is empty
- * MAP      up to ZN_SHARDS_MAX       a string
+ * LONG_TEXT up to ZN_SHARDS_MAX      a string
  * MEMBERS  an array, and `member`_n  an array
  */
 #ifndef ZN_MESH_WIRE_STATUS_FIELDS_H
 #define ZN_MESH_WIRE_STATUS_FIELDS_H
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/limits.h"
 #include "zmqnet.h"
@@ -166,7 +168,7 @@
     X(NUMBER, 52, shards.working_n, "shards_working", "log_shards_working",                        \
       "Shards that work at this replica.")                                                         \
     /* A letter for each shard, as described at struct zmqnet_raft_shards in zmqnet.h. */          \
-    X(MAP, 53, shards.map, "shard_map", NULL, NULL)                                                \
+    X(LONG_TEXT, 53, shards.map, "shard_map", NULL, NULL)                                          \
     /* The number of shards that have diverged at this replica. */                                 \
     X(NUMBER, 54, shards.diverged_n, "shards_diverged", "log_shards_diverged",                     \
       "Shards at this replica whose states differ.")                                               \
@@ -200,7 +202,13 @@
       "Whether a peer has an unrelated log of this name.")                                         \
     /* Calls fail with ECONFLICT until the replicas of one of two unrelated logs stop. */          \
     X(BOOL, 66, conflict, "conflict", "log_conflict",                                              \
-      "Whether calls are refused because of an unrelated log.")
+      "Whether calls are refused because of an unrelated log.")                                    \
+    /* The value of the code under which a health report lists `problem`, or 0. */                 \
+    X(NUMBER, 67, problem_code, "problem_code", NULL, NULL)                                        \
+    /* How long the replica has not been ready, or has known of an unavailable shard. */           \
+    X(NUMBER, 68, waiting_s, "waiting_s", NULL, NULL)                                              \
+    /* Why the log waits for an operator or has stopped at this replica, or "". */                 \
+    X(LONG_TEXT, 69, blocker, "blocker", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \
@@ -266,5 +274,63 @@ static inline struct zn_shards_phrase zn_shards_phrase(const char *worst, uint32
 /* Returns the suffix for one kind of fault. `kind` is diverged, stopped, stuck or unsaved. */
 #define ZN_SHARDS_PHRASE(log, kind)                                                                \
     zn_shards_phrase((log)->shards.worst_##kind, (log)->shards.kind##_n).text
+
+/* The worst fault of a log at one replica, as in "cannot apply entry 17", or "" if it has none. */
+struct zn_fault_phrase {
+    char text[2 * ZN_NAME_MAX + 128];
+};
+
+static inline struct zn_fault_phrase zn_fault_phrase(const struct zmqnet_raft_status *log)
+{
+    struct zn_fault_phrase phrase = {""};
+    char *text = phrase.text;
+    size_t max = sizeof phrase.text;
+    if (log->conflict)
+        snprintf(text, max, "refuses calls because of an unrelated log");
+    else if (log->yielded)
+        snprintf(text, max, "has yielded to another log");
+    else if (log->disk_error != 0)
+        snprintf(text, max, "disk error: %s", strerror((int)log->disk_error));
+    else if (log->replay_diverged_to != 0)
+        snprintf(text, max, "replay diverged in entries %" PRIu64 "..%" PRIu64 "%s",
+                 log->diverged_index, log->replay_diverged_to, ZN_SHARDS_PHRASE(log, diverged));
+    else if (log->diverged_index != 0)
+        snprintf(text, max, "diverged at entry %" PRIu64 "%s%s", log->diverged_index,
+                 log->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(log, diverged));
+    else if (log->stopped_index != 0)
+        snprintf(text, max, "cannot apply entry %" PRIu64 "%s", log->stopped_index,
+                 ZN_SHARDS_PHRASE(log, stopped));
+    else if (log->stuck[0] != '\0')
+        snprintf(text, max, "stuck in `%s` for %" PRIu32 " s%s", log->stuck, log->stuck_s,
+                 ZN_SHARDS_PHRASE(log, stuck));
+    else if (log->shards.stopped_n > 0)
+        snprintf(text, max, "stopped%s", ZN_SHARDS_PHRASE(log, stopped));
+    return phrase;
+}
+
+/* Returns the log's member with this name. The role is NONE if the replica is not a member. */
+static inline struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log,
+                                                         const char *name)
+{
+    for (size_t i = 0; i < log->members_n; i++)
+        if (strcmp(log->members[i].name, name) == 0)
+            return log->members[i];
+    return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
+}
+
+/* Whether requests to a peer in this state are answered. */
+static inline bool zn_status_is_up(enum zmqnet_state state)
+{
+    return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SELF;
+}
+
+/* Returns how many replicas the reporting replica can reach, including itself. */
+static inline size_t zn_status_reached(const zmqnet_status *status)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < status->peers_n; i++)
+        n += zn_status_is_up(status->peers[i].state);
+    return n;
+}
 
 #endif

@@ -153,7 +153,7 @@ static void report(struct zn_actor *actor, const struct zn_raft_event *event)
     struct zn_shards *shards = (struct zn_shards *)actor;
     if (shards->calls.view.is_stopped)
         return;
-    zn_events_push(&shards->log->events, event);
+    zn_blocker_report(shards->log, event);
     if (event->is_fatal)
         zn_shards_stop(shards);
 }
@@ -424,6 +424,10 @@ static void publish_status(struct zn_shards *shards)
         status.stuck = atomic_load(&shards->applier.callback);
     status.stuck_s = (uint32_t)(stuck_us / ZN_SECOND);
     zn_shard_map_count(shards, &status);
+    if (status.shards.unavailable_n == 0)
+        shards->summary.unavailable_since_us = 0;
+    else if (shards->summary.unavailable_since_us == 0)
+        shards->summary.unavailable_since_us = shards->actor.now_us;
     if (!is_stopped)
         zn_board_log_stuck(&shards->board, &shards->actor, &status);
     zn_summary_add_faults(shards, &status);

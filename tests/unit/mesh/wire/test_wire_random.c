@@ -166,6 +166,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->problem, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->without_room, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->unrelated, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->blocker, ZN_SHARDS_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -322,6 +323,9 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->without_room = text(s->shards.without_room);
     to->unrelated = text(s->unrelated);
     to->conflict = s->conflict;
+    to->problem_code = s->problem_code;
+    to->waiting_s = s->waiting_s;
+    to->blocker = text(s->blocker);
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -529,6 +533,7 @@ static void make_bools(Body *b)
         log->throttled = log->throttled != 0;
         log->one_disk = log->one_disk != 0;
         log->yielded = log->yielded != 0;
+        log->short_of_space = log->short_of_space != 0;
         log->conflict = log->conflict != 0;
     }
 }
@@ -584,7 +589,7 @@ static struct {
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     zmqnet_status status;
-    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 17 * ZN_RAFT_LOGS_MAX +
+    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 18 * ZN_RAFT_LOGS_MAX +
                ZN_RAFT_MEMBERS_MAX][ZN_SHARDS_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
@@ -709,6 +714,9 @@ static struct zmqnet_raft_status some_log(void)
         .shards.without_room = some_text(ZN_NAME_LIST_MAX),
         .unrelated = some_text(ZN_NAME_LIST_MAX),
         .conflict = number() % 2 == 0,
+        .problem_code = (uint32_t)number(),
+        .waiting_s = (uint32_t)number(),
+        .blocker = some_text(ZN_NAME_LIST_MAX),
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),
