@@ -17,5 +17,6 @@ sources = {
   'quota.c': [],
   'rand.c': [],
   'ranges.c': [],
+  'remedy.c': ['cold'],
   'shard_name.c': [],
 }

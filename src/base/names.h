@@ -58,6 +58,14 @@ static inline const char *zn_names_take(const char *list, char name[ZN_NAME_MAX 
     return list + bytes + (list[bytes] == ',');
 }
 
+static inline size_t zn_names_count(const char *list)
+{
+    size_t n = list[0] != '\0';
+    for (; *list != '\0'; list++)
+        n += *list == ',';
+    return n;
+}
+
 /* Adds the names of `others` that are not in the list yet. */
 static inline void zn_names_merge(char list[ZN_NAME_LIST_MAX + 1], const char *others)
 {

@@ -3,6 +3,10 @@
 sources = {
   'backup_client.c': ['cold'],
   'destination.c': ['cold'],
+  'diagnosis.c': ['cold'],
+  'findings.c': ['cold'],
+  'health.c': ['cold'],
+  'outage.c': ['cold'],
   'reload.c': ['cold'],
   'survey.c': ['cold'],
 }

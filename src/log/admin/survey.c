@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "mesh/peers/placement.h"
 #include "mesh/wire/status_fields.h"
 
@@ -17,14 +18,6 @@ __attribute__((format(printf, 2, 3))) static void add(char text[ZN_SURVEY_TEXT_M
     va_start(args, format);
     vsnprintf(text + n, ZN_SURVEY_TEXT_MAX - n, format, args);
     va_end(args);
-}
-
-static struct zmqnet_raft_member find_member(const struct zmqnet_raft_status *log, const char *name)
-{
-    for (size_t i = 0; i < log->members_n; i++)
-        if (strcmp(log->members[i].name, name) == 0)
-            return log->members[i];
-    return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
 }
 
 /* NULL: there is no status, or it has no such log. */
@@ -99,6 +92,55 @@ const struct zmqnet_raft_status *zn_survey_log_at(const struct zn_survey_log *r,
     return find_log(zn_survey_status(r->survey, name), r->log->name);
 }
 
+const char *zn_survey_name(const struct zn_survey *survey, size_t i)
+{
+    return zmqnet_peers_get(survey->peers, i)->name;
+}
+
+bool zn_survey_is_presumed_ready(const struct zn_survey *survey, const char *name)
+{
+    return !zn_survey_has_asked(survey, name) && zn_survey_is_reached(survey, name);
+}
+
+enum zmqnet_role zn_survey_role(const struct zn_survey_log *r, const char *name)
+{
+    if (r->log->shards.count > 0)
+        return zn_survey_placed_n(r, name) > 0 ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    if (r->log->members_n == 0)
+        return zmqnet_peers_role(r->survey->peers, r->log->name, name);
+    return zn_status_member(r->log, name).role;
+}
+
+bool zn_survey_should_keep(const struct zn_survey_log *r, const char *name)
+{
+    return r->log->shards.count > 0 || zn_survey_role(r, name) != ZMQNET_ROLE_NONE ||
+           zmqnet_peers_role(r->survey->peers, r->log->name, name) != ZMQNET_ROLE_NONE;
+}
+
+bool zn_survey_has_fault(const struct zmqnet_raft_status *own)
+{
+    return zn_fault_phrase(own).text[0] != '\0' || own->blocker[0] != '\0';
+}
+
+bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name)
+{
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+    if (!own)
+        return zn_survey_is_presumed_ready(r->survey, name);
+    return own->ready && !own->recovering && own->shards.working_n >= own->shards.held_n;
+}
+
+bool zn_survey_has_leader(const struct zn_survey_log *r)
+{
+    const char *leader = r->log->leader;
+    if (leader[0] == '\0')
+        return false;
+    if (zn_survey_status(r->survey, leader))
+        return strcmp(leader, r->status->name) == 0;
+    return zn_survey_is_reached(r->survey, leader) ||
+           zmqnet_peers_find(r->survey->peers, leader) < 0;
+}
+
 /* The leader cannot tell a replica without a log from one that is down. */
 const char *zn_survey_change_text(const struct zn_survey_log *r)
 {
@@ -119,15 +161,13 @@ const char *zn_survey_change_text(const struct zn_survey_log *r)
     return text;
 }
 
-size_t zn_survey_voters_n(const struct zn_survey_log *r)
+/* Learners count too. Before the bootstrap, all replicas of the peers file count. */
+static size_t count_voters(const struct zn_survey_log *r)
 {
     size_t n = 0;
     for (size_t i = 0; i < r->log->members_n; i++)
         n += zn_survey_is_voter(r->log->members[i].role);
-    const char *absent = r->log->absent;
-    n += absent[0] != '\0';
-    for (const char *at = absent; *at != '\0'; at++)
-        n += *at == ',';
+    n += zn_names_count(r->log->absent);
     return n > 0 ? n : zmqnet_peers_count(r->survey->peers);
 }
 
@@ -175,7 +215,7 @@ static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
         if (role == ZMQNET_ROLE_WITNESS || (role == ZMQNET_ROLE_MEMBER && same_leader))
             *ready += 1;
     }
-    size_t voters = zn_survey_voters_n(r);
+    size_t voters = count_voters(r);
     /* Every append goes through the leader, however many others are ready. */
     const struct zmqnet_raft_status *at_leader = zn_survey_log_at(r, log->leader);
     if (log->one_disk || (at_leader != NULL && !at_leader->ready))
@@ -212,24 +252,10 @@ void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVE
 static bool put_fault(const struct zmqnet_raft_status *own, const char *name,
                       char why[ZN_SURVEY_TEXT_MAX])
 {
-    if (own->replay_diverged_to != 0)
-        add(why, "the replay of %s differs in entries %" PRIu64 "..%" PRIu64 "%s", name,
-            own->diverged_index, own->replay_diverged_to, ZN_SHARDS_PHRASE(own, diverged));
-    else if (own->diverged_index != 0)
-        add(why, "%s diverged at entry %" PRIu64 "%s%s", name, own->diverged_index,
-            own->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(own, diverged));
-    else if (own->disk_error != 0)
-        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
-    else if (own->stopped_index != 0)
-        add(why, "%s cannot apply entry %" PRIu64 "%s", name, own->stopped_index,
-            ZN_SHARDS_PHRASE(own, stopped));
-    else if (own->shards.stopped_n > 0)
-        add(why, "shards have stopped at %s%s", name, ZN_SHARDS_PHRASE(own, stopped));
-    else if (own->stuck[0] != '\0')
-        add(why, "%s is stuck in `%s`%s", name, own->stuck, ZN_SHARDS_PHRASE(own, stuck));
-    else
-        return false;
-    return true;
+    const struct zn_fault_phrase fault = zn_fault_phrase(own);
+    if (fault.text[0] != '\0')
+        add(why, "%s: %s", name, fault.text);
+    return fault.text[0] != '\0';
 }
 
 /* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
@@ -240,7 +266,7 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
     const char *name = member.name;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
     bool is_sound = own != NULL && own->ready && own->diverged_index == 0;
-    if (is_sound && find_member(own, name).role == member.role)
+    if (is_sound && zn_status_member(own, name).role == member.role)
         return;
     if (own != NULL && put_fault(own, name, why))
         return;
@@ -331,19 +357,21 @@ static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEX
     } else if (log->change != ZMQNET_CHANGE_COMPLETE) {
         add(why, "%s %s", log->changing, zn_survey_change_text(r));
         if (log->change == ZMQNET_CHANGE_CATCHING_UP)
-            zn_survey_add_progress(find_member(log, log->changing), why);
+            zn_survey_add_progress(zn_status_member(log, log->changing), why);
     }
     for (size_t i = 0; why[0] == '\0' && i < log->members_n; i++)
         put_unready(r, log->members[i], why);
 }
 
-/* Any replica may report one, whatever its role. */
+/* Any replica may report one, whatever its role. A suspended query must not block the deploy that
+ * corrects the query. */
 static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
 {
     for (size_t i = 0; why[0] == '\0' && i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-        if (own != NULL && own->problem[0] != '\0')
+        if (own != NULL && own->problem[0] != '\0' &&
+            own->problem_code != ZMQNET_PROBLEM_QUERY_SUSPENDED)
             add(why, "the program at %s reports: %s", name, own->problem);
     }
 }
@@ -358,7 +386,7 @@ static void put_unrelated(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT
     }
 }
 
-static bool is_reached_by_another(const struct zn_survey *survey, const char *name)
+bool zn_survey_is_reached(const struct zn_survey *survey, const char *name)
 {
     for (size_t i = 0; i < survey->n; i++) {
         const zmqnet_status *s = survey->asked[i].status;
@@ -377,7 +405,7 @@ bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
     uint64_t keys_hash = zmqnet_peers_keys_hash(survey->peers);
     why[0] = '\0';
     if (s == NULL) {
-        if (keys_hash == 0 || !is_reached_by_another(survey, name))
+        if (keys_hash == 0 || !zn_survey_is_reached(survey, name))
             return false;
         add(why, "%s is running, but did not report which keys it accepts", name);
     } else if (s->keys_hash != keys_hash) {

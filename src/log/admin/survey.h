@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Evaluates the statuses of all replicas together: whether a change of members or keys is complete,
- * and whether the logs can tolerate the loss of a replica. `zmqnet wait`, `reload` and `status` use
- * these functions, and so does the simulator's operator. They do no I/O.
+ * and whether the logs can tolerate the loss of a replica. `zmqnet wait` and `reload` use these
+ * functions, and so do the diagnosis (diagnosis.h) and the simulator's operator. They do no I/O.
  */
 #ifndef ZN_LOG_ADMIN_SURVEY_H
 #define ZN_LOG_ADMIN_SURVEY_H
 
 #include "base/limits.h"
-#include "zmqnet.h"
+#include "zmqnet_health.h"
 
 #define ZN_SURVEY_TEXT_MAX 512
 
@@ -19,6 +19,7 @@ struct zn_survey {
     struct zn_survey_answer {
         const char *name;
         const zmqnet_status *status; /* NULL if the replica has not answered */
+        enum zmqnet_cause cause;     /* why the replica has not answered, if that is known */
     } asked[ZN_REPLICAS_MAX];
 };
 
@@ -30,6 +31,8 @@ struct zn_survey_log {
 };
 
 bool zn_survey_has_asked(const struct zn_survey *survey, const char *name);
+/* Returns whether another replica that has answered is connected to the named replica. */
+bool zn_survey_is_reached(const struct zn_survey *survey, const char *name);
 /* Returns the status of the named replica, or NULL if that replica has not answered. */
 const zmqnet_status *zn_survey_status(const struct zn_survey *survey, const char *name);
 /* Writes a report for each log that an answering replica has opened. Returns the number of
@@ -40,18 +43,44 @@ size_t zn_survey_logs(const struct zn_survey *survey,
  * answered, or does not have the log. */
 const struct zmqnet_raft_status *zn_survey_log_at(const struct zn_survey_log *r, const char *name);
 
+/* Runs the body for each replica that has answered and has opened the log of `r`, with the
+ * replica's `name` and its `own` status of that log. */
+#define ZN_SURVEY_EACH(r, name, own)                                                               \
+    for (size_t i_ = 0; i_ < (r)->survey->n; i_++)                                                 \
+        for (const char *name = (r)->survey->asked[i_].name; name; name = NULL)                    \
+            for (const struct zmqnet_raft_status *own = zn_survey_log_at(r, name); own; own = NULL)
+
+/* Returns the name of the i-th replica of the peers file. */
+const char *zn_survey_name(const struct zn_survey *survey, size_t i);
+/* Returns whether the replica was not asked, and another replica reaches it. */
+bool zn_survey_is_presumed_ready(const struct zn_survey *survey, const char *name);
+/* Returns the role in the configuration. The peers file stands in for a configuration that no
+ * answer shows. A replica on which shards are placed counts as a member. */
+enum zmqnet_role zn_survey_role(const struct zn_survey_log *r, const char *name);
+/* Returns whether the replica must open the log, by the configuration or by the peers file. */
+bool zn_survey_should_keep(const struct zn_survey_log *r, const char *name);
+/* Returns whether a replica has a fault in this log, or waits for an operator. */
+bool zn_survey_has_fault(const struct zmqnet_raft_status *own);
+/* Returns whether the replica does the work of its role, in all of its shards. */
+bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name);
+/* Returns whether a plain log has a leader that is running. A follower still names its leader for a
+ * while after that leader has stopped. */
+bool zn_survey_has_leader(const struct zn_survey_log *r);
+
 /* Returns whether a replica with this role votes, or is going to vote. */
 static inline bool zn_survey_is_voter(enum zmqnet_role role)
 {
     return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_OBSERVER;
 }
 
-/* Returns the number of the log's voters. Before bootstrap, it counts all replicas of the peers
- * file. */
-size_t zn_survey_voters_n(const struct zn_survey_log *r);
 /* Returns static text, such as "is joining", that says what the replica named in the log's
  * `changing` field is doing or lacks. */
 const char *zn_survey_change_text(const struct zn_survey_log *r);
+/* Returns the share of its size limit that a record store has reached. It must have a limit. */
+static inline double zn_records_percent(const struct zmqnet_raft_status *log)
+{
+    return 100 * (double)log->records_bytes / (double)log->records_bytes_max;
+}
 /* Appends the catch-up progress of a learner to a string. */
 void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX]);
 

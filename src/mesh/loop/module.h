@@ -84,7 +84,8 @@ int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
                           const struct zn_contact *contact, const struct zmqnet_options *options,
                           struct zmqnet_diag *diag);
 /* Like zmqnet_open(), but opens another client with the current peers file, the key and the local
- * socket of `client`. The new client also inherits `via`, unless `options` sets it. Any thread. */
+ * socket of `client`. The new client also inherits `via`, unless `options` sets it. `client` may be
+ * a replica, whose key then grants the rights of a client. Any thread. */
 int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag);
 /* Whether a client is tied to one replica by options.via. Any thread. */

@@ -346,7 +346,7 @@ bool zn_node_has_via(const zmqnet_node *client) { return client->via_name[0] != 
 int zn_node_open_sibling(zmqnet_node **out, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag)
 {
-    assert(client->self < 0);
+    assert(!options.name);
     if (!options.via && client->via >= 0)
         options.via = client->via_name;
     options.data_dir = client->data_dir;

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: MIT */
+#include "log/admin/findings.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/parse.h"
+
+#define SUMMARY_PROBLEMS 3
+
+/* ---- the vocabulary ---- */
+
+static const struct code {
+    enum zmqnet_problem_code code;
+    const char *name;
+    enum zmqnet_verdict verdict;
+} codes[] = {
+#define ROW(name, value, text, verdict) {value, text, ZMQNET_VERDICT_##verdict},
+    ZMQNET_PROBLEMS(ROW)
+#undef ROW
+};
+
+/* The earlier row is the more important problem. Returns NULL for an unknown code. */
+static const struct code *row_of(enum zmqnet_problem_code code)
+{
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++)
+        if (codes[i].code == code)
+            return &codes[i];
+    return NULL;
+}
+
+enum zmqnet_verdict zn_findings_verdict_of(enum zmqnet_problem_code code)
+{
+    return row_of(code)->verdict;
+}
+
+const char *zmqnet_problem_name(enum zmqnet_problem_code code)
+{
+    return row_of(code) ? row_of(code)->name : "?";
+}
+
+const char *zmqnet_verdict_name(enum zmqnet_verdict verdict)
+{
+    switch (verdict) {
+#define CASE(name, value, text)                                                                    \
+    case value: return text;
+        ZMQNET_VERDICTS(CASE)
+#undef CASE
+    default: return "?";
+    }
+}
+
+/* ---- writing ---- */
+
+struct zn_findings *zn_findings_new(const zmqnet_peers *peers)
+{
+    size_t n = zmqnet_peers_count(peers);
+    struct zn_findings *findings = calloc(1, sizeof *findings + n * sizeof *findings->rows);
+    if (!findings)
+        return NULL;
+    findings->log = "";
+    findings->health.members_n = n;
+    for (size_t i = 0; i < n; i++) {
+        struct zn_member_row *row = &findings->rows[i];
+        snprintf(row->name, sizeof row->name, "%s", zmqnet_peers_get(peers, i)->name);
+        row->member.name = row->name;
+    }
+    return findings;
+}
+
+/* Appends to a string, after a space. The arguments may come from a remote replica, and the end may
+ * cut a character in two. */
+__attribute__((format(printf, 3, 0))) static void vappend(char *text, size_t max,
+                                                          const char *format, va_list args)
+{
+    size_t n = strlen(text);
+    if (n > 0 && n + 1 < max)
+        text[n++] = ' ';
+    vsnprintf(text + n, max - n, format, args);
+    zn_make_printable(text);
+}
+
+__attribute__((format(printf, 3, 4))) static void append(char *text, size_t max, const char *format,
+                                                         ...)
+{
+    va_list args;
+    va_start(args, format);
+    vappend(text, max, format, args);
+    va_end(args);
+}
+
+/* Returns whether the report already has this problem, for another log. */
+static bool merge(struct zn_findings *findings, const struct zn_finding *draft)
+{
+    for (size_t i = 0; i < findings->health.problems_n; i++) {
+        struct zn_finding *known = findings->found[i];
+        if (known->problem.code != draft->problem.code ||
+            strcmp(known->machine, draft->machine) != 0 || strcmp(known->text, draft->text) != 0 ||
+            strcmp(known->remedy, draft->remedy) != 0)
+            continue;
+        known->problem.needs_person |= draft->problem.needs_person;
+        if (strcmp(known->log, draft->log) != 0)
+            known->log[0] = '\0';
+        return true;
+    }
+    return false;
+}
+
+static void keep_draft(struct zn_findings *findings)
+{
+    const struct zn_finding *draft = &findings->draft;
+    zmqnet_health *health = &findings->health;
+    if (draft->problem.code == 0)
+        return;
+    assert(draft->remedy[0] != '\0');
+    health->needs_person |= draft->problem.needs_person;
+    size_t at = health->problems_n;
+    while (at > 0 && row_of(findings->found[at - 1]->problem.code) > row_of(draft->problem.code))
+        at--;
+    if (merge(findings, draft) || at == ZN_HEALTH_PROBLEMS_MAX)
+        return;
+
+    struct zn_finding *kept = malloc(sizeof *kept);
+    if (!kept) {
+        findings->lacks_memory = true;
+        return;
+    }
+    *kept = *draft;
+    kept->problem.machine = kept->machine;
+    kept->problem.log = kept->log;
+    kept->problem.text = kept->text;
+    kept->problem.remedy = kept->remedy;
+    if (health->problems_n == ZN_HEALTH_PROBLEMS_MAX)
+        free(findings->found[--health->problems_n]);
+    for (size_t i = health->problems_n++; i > at; i--)
+        findings->found[i] = findings->found[i - 1];
+    findings->found[at] = kept;
+}
+
+void zn_findings_add(struct zn_findings *findings, enum zmqnet_problem_code code,
+                     const char *machine, bool needs_person, const char *format, ...)
+{
+    struct zn_finding *draft = &findings->draft;
+    keep_draft(findings);
+    *draft = (struct zn_finding){.problem = {.code = code, .needs_person = needs_person}};
+    append(draft->machine, sizeof draft->machine, "%s", machine);
+    append(draft->log, sizeof draft->log, "%s", findings->log);
+    va_list args;
+    va_start(args, format);
+    vappend(draft->text, sizeof draft->text, format, args);
+    va_end(args);
+    if (row_of(code)->verdict > findings->health.verdict)
+        findings->health.verdict = row_of(code)->verdict;
+}
+
+void zn_findings_advise(struct zn_findings *findings, const char *format, ...)
+{
+    assert(findings->draft.problem.code != 0);
+    va_list args;
+    va_start(args, format);
+    vappend(findings->draft.remedy, sizeof findings->draft.remedy, format, args);
+    va_end(args);
+}
+
+/* If writes have stopped, the first problem says so. Otherwise the summary needs a first sentence
+ * of its own, so that it also begins with the consequence. */
+static void summarize(struct zn_findings *findings)
+{
+    const zmqnet_health *health = &findings->health;
+    char *summary = findings->summary;
+    size_t max = sizeof findings->summary;
+    if (health->verdict == ZMQNET_VERDICT_HEALTHY) {
+        append(summary, max, "Everything is working.");
+        return;
+    }
+    if (health->verdict == ZMQNET_VERDICT_DEGRADED)
+        append(summary, max, "Writes continue%s.",
+               health->may_fail_n == 0 && health->members_n > 1
+                   ? ", but another failure may stop them"
+                   : "");
+    bool is_stuck =
+        health->verdict == ZMQNET_VERDICT_UNAVAILABLE && findings->found[0]->problem.needs_person;
+    size_t shown_n = 0;
+    for (size_t i = 0; i < health->problems_n; i++) {
+        const struct zmqnet_problem *problem = &findings->found[i]->problem;
+        /* "is starting" would suggest that it is enough to wait. */
+        if (is_stuck && !problem->needs_person)
+            continue;
+        if (!strstr(summary, problem->text) && shown_n++ < SUMMARY_PROBLEMS)
+            append(summary, max, "%s", problem->text);
+    }
+    if (shown_n > SUMMARY_PROBLEMS)
+        append(summary, max, "There are further problems.");
+}
+
+int zn_findings_finish(struct zn_findings *findings, zmqnet_health **health)
+{
+    keep_draft(findings);
+    *health = &findings->health;
+    if (findings->lacks_memory) {
+        zmqnet_health_free(health);
+        return ZMQNET_ENOMEM;
+    }
+    if (findings->health.verdict == 0)
+        findings->health.verdict = ZMQNET_VERDICT_HEALTHY;
+    if (findings->health.verdict == ZMQNET_VERDICT_UNAVAILABLE)
+        findings->health.may_fail_n = 0;
+    summarize(findings);
+    findings->health.summary = findings->summary;
+    return 0;
+}
+
+/* ---- reading ---- */
+
+const struct zmqnet_member *zmqnet_health_member(const zmqnet_health *health, size_t i)
+{
+    const struct zn_findings *findings = (const struct zn_findings *)health;
+    return i < health->members_n ? &findings->rows[i].member : NULL;
+}
+
+const struct zmqnet_problem *zmqnet_health_problem(const zmqnet_health *health, size_t i)
+{
+    const struct zn_findings *findings = (const struct zn_findings *)health;
+    return i < health->problems_n ? &findings->found[i]->problem : NULL;
+}
+
+void zmqnet_health_free(zmqnet_health **health)
+{
+    struct zn_findings *findings = (struct zn_findings *)*health;
+    for (size_t i = 0; findings && i < findings->health.problems_n; i++)
+        free(findings->found[i]);
+    free(findings);
+    *health = NULL;
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A health report while it is being written, and afterwards. This module orders and merges the
+ * problems, and derives the verdict and the summary from them. diagnosis.c finds the problems.
+ */
+#ifndef ZN_LOG_ADMIN_FINDINGS_H
+#define ZN_LOG_ADMIN_FINDINGS_H
+
+#include "base/limits.h"
+#include "log/admin/limits.h"
+#include "zmqnet_health.h"
+
+struct zn_finding {
+    struct zmqnet_problem problem; /* points to the strings below */
+    char machine[ZN_NAME_MAX + 1], log[ZN_NAME_MAX + 1];
+    char text[384], remedy[1024];
+};
+
+struct zn_findings {
+    zmqnet_health health; /* first, because the public functions receive this member */
+    struct zn_finding *found[ZN_HEALTH_PROBLEMS_MAX]; /* in the order of ZMQNET_PROBLEMS */
+    char summary[1024];
+
+    /* Only while the report is being written. */
+    const char *log;         /* the log that new problems belong to, or "" */
+    struct zn_finding draft; /* the last problem, whose remedy may still grow; code 0: none */
+    bool lacks_memory;
+
+    struct zn_member_row {
+        struct zmqnet_member member; /* points to `name` */
+        char name[ZN_NAME_MAX + 1];
+    } rows[];
+};
+
+/* Returns the verdict in the code's row of ZMQNET_PROBLEMS. */
+enum zmqnet_verdict zn_findings_verdict_of(enum zmqnet_problem_code code);
+
+/* Returns a report without problems, and with a member for each replica of the peers file. Returns
+ * NULL if memory is short. */
+struct zn_findings *zn_findings_new(const zmqnet_peers *peers);
+
+/* Adds a problem with its sentence for users. If several logs have a problem with the same code,
+ * machine, sentence and remedy, the report lists that problem once, without a log. */
+void zn_findings_add(struct zn_findings *findings, enum zmqnet_problem_code code,
+                     const char *machine, bool needs_person, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+/* Appends sentences to the remedy of the last problem. */
+void zn_findings_advise(struct zn_findings *findings, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* The short forms that the rules use. */
+#define ZN_FOUND(f, code, ...) zn_findings_add(f, ZMQNET_PROBLEM_##code, __VA_ARGS__)
+#define ZN_ADVISE zn_findings_advise
+
+/* Completes the report, and passes it to *health. Returns 0, or frees the report and returns
+ * ZMQNET_ENOMEM. */
+int zn_findings_finish(struct zn_findings *findings, zmqnet_health **health);
+
+#endif

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: MIT */
+/* The rules of the diagnosis that tests with real processes cannot check: those that depend on how
+ * long something has lasted, or on a moment that passes. */
+#include "unit.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/units.h"
+#include "log/admin/diagnosis.h"
+#include "log/admin/limits.h"
+#include "mesh/wire/status_fields.h"
+
+#define MACHINES 5
+#define LOGS ZN_RAFT_LOGS_MAX
+
+enum { ALPHA, BRAVO, CHARLIE, DELTA, ECHO };
+static const char *const names[MACHINES] = {"alpha", "bravo", "charlie", "delta", "echo"};
+
+/* A cluster in which everything works, and alpha leads. A test then changes it. */
+static struct {
+    size_t n;
+    zmqnet_peers *peers;
+    struct zn_survey survey;
+    zmqnet_status statuses[MACHINES];
+    struct zmqnet_peer_status links[MACHINES][MACHINES];
+    struct zmqnet_raft_status logs[MACHINES][LOGS];
+    struct zmqnet_raft_member members[MACHINES];
+    char log_names[LOGS][8];
+    zmqnet_health *health;
+} c;
+
+static void end(void)
+{
+    zmqnet_health_free(&c.health);
+    zmqnet_peers_free(&c.peers);
+}
+
+static void begin(size_t n, size_t logs_n)
+{
+    char text[512] = "{\"replicas\":[";
+    end();
+    memset(&c, 0, sizeof c);
+    for (size_t i = 0; i < n; i++)
+        snprintf(text + strlen(text), sizeof text - strlen(text),
+                 "{\"name\":\"%s\",\"address\":\"127.0.0.1:%zu\"}%s", names[i], 3264 + i,
+                 i + 1 < n ? "," : "]}");
+    assert_int_equal(zmqnet_peers_parse(text, strlen(text), &c.peers, NULL, 0, NULL), 0);
+    c.n = c.survey.n = n;
+    c.survey.peers = c.peers;
+    for (size_t i = 0; i < n; i++) {
+        c.members[i] = (struct zmqnet_raft_member){.name = names[i], .role = ZMQNET_ROLE_MEMBER};
+        for (size_t k = 0; k < n; k++)
+            c.links[i][k] = (struct zmqnet_peer_status){
+                .name = names[k],
+                .endpoint = "tcp://127.0.0.1:1",
+                .state = i == k ? ZMQNET_STATE_SELF : ZMQNET_STATE_UP,
+            };
+        for (size_t k = 0; k < logs_n; k++) {
+            snprintf(c.log_names[k], sizeof c.log_names[k], "log%u", (uint8_t)k);
+            c.logs[i][k] = (struct zmqnet_raft_status){.name = c.log_names[k],
+                                                       .leader = "alpha",
+                                                       .term = 1,
+                                                       .ready = true,
+                                                       .members = c.members,
+                                                       .members_n = n};
+            zn_status_default_strings(&c.logs[i][k]);
+        }
+        c.statuses[i] = (zmqnet_status){.name = names[i],
+                                        .peers_hash = zmqnet_peers_hash(c.peers),
+                                        .unlisted = "",
+                                        .peers = c.links[i],
+                                        .peers_n = n,
+                                        .logs = c.logs[i],
+                                        .logs_n = logs_n};
+        c.survey.asked[i] = (struct zn_survey_answer){.name = names[i], .status = &c.statuses[i]};
+    }
+}
+
+static void stop_machine(int machine, uint32_t seconds_ago)
+{
+    c.survey.asked[machine].status = NULL;
+    c.survey.asked[machine].cause = ZMQNET_CAUSE_REFUSED;
+    for (size_t i = 0; i < c.n; i++) {
+        c.links[i][machine].state = ZMQNET_STATE_DOWN;
+        c.links[i][machine].since_us = seconds_ago * ZN_SECOND;
+    }
+}
+
+static void lose_leader(uint32_t seconds_ago)
+{
+    for (size_t i = 0; i < c.n; i++) {
+        c.logs[i][0].leader = "";
+        c.logs[i][0].ready = false;
+        c.logs[i][0].waiting_s = seconds_ago;
+    }
+}
+
+/* Returns the codes of the report, each with a "!" if it needs a person. */
+static const char *diagnose(const char *log)
+{
+    static char codes[ZN_HEALTH_PROBLEMS_MAX * 32];
+    char *at = codes;
+    *at = '\0';
+    zmqnet_health_free(&c.health);
+    assert_int_equal(zn_diagnose(&c.survey, log, &c.health), 0);
+    for (size_t i = 0; i < c.health->problems_n; i++) {
+        const struct zmqnet_problem *p = zmqnet_health_problem(c.health, i);
+        at += snprintf(at, 32, "%s%s%s", i ? " " : "", zmqnet_problem_name(p->code),
+                       p->needs_person ? "!" : "");
+    }
+    return codes;
+}
+
+TEST(a_machine_that_stays_down_needs_a_person)
+{
+    begin(3, 1);
+    stop_machine(BRAVO, ZN_HEALTH_PATIENCE_S - 1);
+    assert_string_equal(diagnose(NULL), "machine_down");
+    assert_false(c.health->needs_person);
+    stop_machine(BRAVO, ZN_HEALTH_PATIENCE_S);
+    assert_string_equal(diagnose(NULL), "machine_down!");
+    assert_true(c.health->needs_person);
+    end();
+}
+
+TEST(an_election_that_does_not_end_needs_a_person)
+{
+    begin(3, 1);
+    lose_leader(ZN_HEALTH_PATIENCE_S - 1);
+    assert_string_equal(diagnose(NULL), "no_leader");
+    lose_leader(ZN_HEALTH_PATIENCE_S);
+    assert_string_equal(diagnose(NULL), "no_leader!");
+    end();
+}
+
+TEST(followers_that_name_a_dead_leader_have_none)
+{
+    begin(3, 1);
+    stop_machine(ALPHA, 1);
+    assert_string_equal(diagnose(NULL), "no_leader machine_down!");
+    assert_false(zmqnet_health_member(c.health, ALPHA)->is_leader);
+    end();
+}
+
+TEST(members_that_are_just_joining_have_lost_nothing)
+{
+    begin(3, 1);
+    lose_leader(0);
+    c.logs[BRAVO][0].recovering = c.logs[CHARLIE][0].recovering = true;
+    assert_string_equal(diagnose(NULL), "no_leader");
+    lose_leader(5);
+    assert_string_equal(diagnose(NULL), "majority_lost!");
+    end();
+}
+
+TEST(learners_are_no_lost_majority)
+{
+    begin(5, 1);
+    lose_leader(5);
+    for (int i = CHARLIE; i <= ECHO; i++) {
+        c.members[i].role = ZMQNET_ROLE_LEARNER;
+        c.logs[i][0].recovering = true;
+    }
+    assert_string_equal(diagnose(NULL), "no_leader");
+    end();
+}
+
+TEST(a_long_replay_needs_nobody)
+{
+    begin(1, 1);
+    c.logs[ALPHA][0].ready = false;
+    c.logs[ALPHA][0].waiting_s = 3600;
+    c.logs[ALPHA][0].commit_index = 1000;
+    assert_string_equal(diagnose(NULL), "not_serving");
+    c.logs[ALPHA][0].applied_index = 1000;
+    assert_string_equal(diagnose(NULL), "not_serving!");
+    end();
+}
+
+TEST(only_ready_voters_with_room_may_fail)
+{
+    begin(5, 1);
+    diagnose(NULL);
+    assert_int_equal(c.health->may_fail_n, 2);
+    c.logs[BRAVO][0].ready = false;
+    assert_string_equal(diagnose(NULL), "catching_up");
+    assert_int_equal(c.health->may_fail_n, 1);
+    c.logs[DELTA][0].short_of_space = true;
+    assert_string_equal(diagnose(NULL), "disk_full! catching_up");
+    assert_int_equal(c.health->may_fail_n, 0);
+
+    begin(5, 1);
+    c.members[DELTA].role = c.members[ECHO].role = ZMQNET_ROLE_OBSERVER;
+    c.members[CHARLIE].role = ZMQNET_ROLE_WITNESS;
+    diagnose(NULL);
+    assert_int_equal(c.health->may_fail_n, 1);
+    c.logs[ALPHA][0].one_disk = true;
+    assert_string_equal(diagnose(NULL), "one_copy");
+    assert_int_equal(c.health->may_fail_n, 0);
+    end();
+}
+
+TEST(a_replica_that_was_not_asked_is_judged_by_its_connections)
+{
+    begin(3, 1);
+    c.survey.n = 1;
+    assert_string_equal(diagnose(NULL), "");
+    c.links[ALPHA][CHARLIE].state = ZMQNET_STATE_DOWN;
+    assert_string_equal(diagnose(NULL), "machine_down");
+    end();
+}
+
+TEST(a_report_can_be_about_one_log)
+{
+    begin(3, 2);
+    lose_leader(0);
+    assert_string_equal(diagnose(NULL), "no_leader");
+    assert_string_equal(zmqnet_health_problem(c.health, 0)->log, "log0");
+    assert_string_equal(diagnose("log1"), "");
+    assert_string_equal(diagnose("other"),
+                        "no_majority! log_not_open! log_not_open! log_not_open!");
+    end();
+}
+
+TEST(a_disk_that_all_logs_share_is_one_problem)
+{
+    begin(3, LOGS);
+    for (size_t k = 0; k < LOGS; k++)
+        c.logs[BRAVO][k].disk_error = EIO;
+    assert_string_equal(diagnose(NULL), "disk_failed!");
+    assert_string_equal(zmqnet_health_problem(c.health, 0)->log, "");
+    assert_string_equal(zmqnet_health_problem(c.health, 0)->machine, "bravo");
+    end();
+}
+
+TEST(a_full_report_keeps_the_most_important_problems)
+{
+    begin(5, LOGS);
+    for (size_t i = 0; i < 5; i++)
+        for (size_t k = 0; k < LOGS; k++)
+            c.logs[i][k].problem = c.log_names[k];
+    for (size_t i = 0; i < 5; i++)
+        c.logs[i][LOGS - 1].short_of_space = true;
+    assert_memory_equal(diagnose(NULL), "no_space! program!", 18);
+    assert_int_equal(c.health->problems_n, ZN_HEALTH_PROBLEMS_MAX);
+    assert_null(zmqnet_health_problem(c.health, ZN_HEALTH_PROBLEMS_MAX));
+    end();
+}
+
+TEST(a_suspended_query_does_not_block_the_deploy_of_its_correction)
+{
+    char why[ZN_SURVEY_TEXT_MAX];
+    begin(3, 1);
+    c.logs[ALPHA][0].change = ZMQNET_CHANGE_COMPLETE;
+    c.logs[BRAVO][0].problem = "the query is suspended";
+    c.logs[BRAVO][0].problem_code = ZMQNET_PROBLEM_QUERY_SUSPENDED;
+    assert_string_equal(diagnose(NULL), "query_suspended!");
+    assert_true(zn_survey_is_complete(&c.survey, why));
+    c.logs[BRAVO][0].problem_code = ZMQNET_PROBLEM_STARTING;
+    assert_string_equal(diagnose(NULL), "starting");
+    assert_false(zn_survey_is_complete(&c.survey, why));
+    end();
+}
+
+TEST(the_call_checks_its_arguments_and_needs_no_started_client)
+{
+    zmqnet_node *client;
+    begin(1, 0);
+    assert_int_equal(zmqnet_open(&client, c.peers, NULL, NULL), 0);
+    assert_int_equal(zmqnet_health_get(client, NULL, 0, NULL), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_health_get(client, "a b", 0, &c.health), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_health_get(client, NULL, UINT32_MAX, &c.health), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_health_get(client, NULL, 1, &c.health), 0);
+    assert_int_equal(c.health->members_n, 1);
+    zmqnet_health_free(&c.health);
+    assert_int_equal(zmqnet_stop(client, 0), 0);
+    assert_int_equal(zmqnet_health_get(client, NULL, 0, &c.health), ZMQNET_ECLOSED);
+    zmqnet_close(&client);
+    end();
+}
+
+struct call {
+    zmqnet_node *client;
+    int rc;
+};
+
+static void *get_health(void *arg)
+{
+    struct call *call = arg;
+    call->rc = zmqnet_health_get(call->client, NULL, ZMQNET_TIMEOUT_MAX_MS, &c.health);
+    return NULL;
+}
+
+TEST(closing_the_node_ends_a_call_that_waits_for_a_silent_replica)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t bytes = sizeof address;
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(bind(listener, (struct sockaddr *)&address, bytes), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &bytes), 0);
+    char text[128];
+    snprintf(text, sizeof text,
+             "{\"replicas\":[{\"name\":\"alpha\",\"address\":\"127.0.0.1:%u\"}]}",
+             ntohs(address.sin_port));
+    assert_int_equal(zmqnet_peers_parse(text, strlen(text), &c.peers, NULL, 0, NULL), 0);
+
+    zmqnet_node *client;
+    pthread_t thread;
+    assert_int_equal(zmqnet_open(&client, c.peers, NULL, NULL), 0);
+    struct call call = {.client = client};
+    assert_int_equal(pthread_create(&thread, NULL, get_health, &call), 0);
+    int connection = accept(listener, NULL, NULL);
+    zmqnet_close(&client);
+    pthread_join(thread, NULL);
+    assert_int_equal(call.rc, ZMQNET_ECLOSED);
+    assert_null(c.health);
+    close(connection);
+    close(listener);
+    end();
+}
