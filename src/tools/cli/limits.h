@@ -10,8 +10,6 @@
 
 /* The limit on open files that `serve` requests. Half of the descriptors are for clients. */
 #define ZN_FILES_MAX 65536
-/* `status` warns when the record store has reached this share of its limit. */
-#define ZN_RECORDS_WARNING_PERCENT 80
 /* The maximum number of bytes of output that are buffered for a slow reader. */
 #define ZN_SPOOL_MAX (1u << 20)
 /* The maximum number of bytes of a message body that are printed, as text and as JSON. */

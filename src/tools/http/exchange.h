@@ -42,6 +42,11 @@ struct zmqnet_http {
     zmqnet_node *node; /* NULL: the node is closed */
     zmqnet_raft *raft; /* NULL: none */
 
+    /* Guards the last health report. It is taken before node_lock. */
+    pthread_mutex_t health_lock;
+    zmqnet_health *health; /* NULL: none */
+    uint64_t health_until_us;
+
     pthread_mutex_t lock; /* guards the fields below */
     struct zn_http_slots slots;
     size_t body_bytes; /* the total size of the bodies of all open requests */
@@ -99,8 +104,10 @@ enum MHD_Result zn_http_respond_page(struct zn_http_exchange *x);
 enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 
 /* These functions append metrics in the Prometheus text format, version 0.0.4: the replica's
- * status, the histograms of its logs, and one metric that the program has added. */
+ * status, a health report, the histograms of its logs, and one metric that the program has
+ * added. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);
+void zn_metrics_health(const zmqnet_health *health, struct zn_text *out);
 void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out);
 

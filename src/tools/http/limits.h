@@ -19,6 +19,8 @@
 #define ZN_HTTP_HEAD_US (10 * ZN_SECOND)
 /* The time allowed for receiving the body of a request, and again for sending the response. */
 #define ZN_HTTP_STEP_US (60 * ZN_SECOND)
+/* How long a health report is used for further requests. */
+#define ZN_HTTP_HEALTH_US (500 * ZN_MS)
 /* The maximum number of past events that a new reader of /events receives. */
 #define ZN_HTTP_EVENTS_MAX 100
 /* The limits on the metrics that the program adds: the count of numeric metrics, and the length of

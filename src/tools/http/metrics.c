@@ -60,7 +60,7 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
 #define GAUGE_ROLE(value) 0
 #define GAUGE_NAME(value) 0
 #define GAUGE_NAMES(value) ((value)[0] != '\0')
-#define GAUGE_MAP(value) 0
+#define GAUGE_LONG_TEXT(value) 0
 #define GAUGE_MEMBERS(value) 0
 #define GAUGE_VALUE(type, number, member, ...) GAUGE_##type(from->member),
 #define GAUGE_ROW(type, number, member, key, metric, help) {key, metric, help},
@@ -185,6 +185,33 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
                        "zmqnet_%s_total %" PRIu64 "\n",
                        c->name, zmqnet_counter_text(c->name), c->name, c->name, c->value);
     }
+}
+
+/* ---- health ---- */
+
+static void problem_metric(const zmqnet_health *health, enum zmqnet_problem_code code,
+                           struct zn_text *out)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < health->problems_n; i++)
+        n += zmqnet_health_problem(health, i)->code == code;
+    zn_text_printf(out, "zmqnet_health_problems{code=\"%s\"} %zu\n", zmqnet_problem_name(code), n);
+}
+
+void zn_metrics_health(const zmqnet_health *health, struct zn_text *out)
+{
+    metadata(out, "health", "gauge", "1 for the verdict of the health report, 0 for the others.");
+    for (enum zmqnet_verdict v = ZMQNET_VERDICT_HEALTHY; v <= ZMQNET_VERDICT_UNAVAILABLE; v++)
+        zn_text_printf(out, "zmqnet_health{verdict=\"%s\"} %d\n", zmqnet_verdict_name(v),
+                       v == health->verdict);
+    metadata(out, "health_needs_person", "gauge", "Whether some problem needs a person.");
+    zn_text_printf(out, "zmqnet_health_needs_person %d\n", health->needs_person);
+    metadata(out, "health_may_fail", "gauge", "How many more machines may fail.");
+    zn_text_printf(out, "zmqnet_health_may_fail %u\n", health->may_fail_n);
+    metadata(out, "health_problems", "gauge", "The problems of the health report, by their code.");
+#define PROBLEM_METRIC(name, value, text, verdict) problem_metric(health, value, out);
+    ZMQNET_PROBLEMS(PROBLEM_METRIC)
+#undef PROBLEM_METRIC
 }
 
 /* ---- histograms ---- */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "mesh/wire/status_fields.h"
+#include "os/clock.h"
 #include "tools/http/exchange.h"
 #include "tools/text/connectivity.h"
 #include "tools/text/problem.h"
@@ -36,27 +37,8 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     zn_text_add(&line, ready ? "ready: " : "not ready: ");
     if (!serves)
         zn_text_add(&line, "the replica is starting or stopping\n");
-    else if (log && log->conflict)
-        zn_text_add(&line, "another replica has an unrelated log\n");
-    else if (log && log->yielded)
-        zn_text_add(&line, "its copy of the log has yielded to another log\n");
-    else if (log && log->disk_error != 0)
-        zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
-    else if (log && log->replay_diverged_to != 0)
-        zn_text_printf(&line, "its replay diverged in entries %ju..%ju%s\n", log->diverged_index,
-                       log->replay_diverged_to, ZN_SHARDS_PHRASE(log, diverged));
-    else if (log && log->diverged_index != 0)
-        zn_text_printf(&line, "its state diverged at entry %ju%s\n", log->diverged_index,
-                       ZN_SHARDS_PHRASE(log, diverged));
-    else if (log && log->stopped_index != 0)
-        zn_text_printf(&line, "entry %ju cannot be applied%s\n", log->stopped_index,
-                       ZN_SHARDS_PHRASE(log, stopped));
-    else if (log && log->shards.stopped_n > 0)
-        zn_text_printf(&line, "shards have stopped at this replica%s\n",
-                       ZN_SHARDS_PHRASE(log, stopped));
-    else if (log && log->stuck[0] != '\0')
-        zn_text_printf(&line, "`%s` has not returned for %u s%s\n", log->stuck, log->stuck_s,
-                       ZN_SHARDS_PHRASE(log, stuck));
+    else if (log && zn_fault_phrase(log).text[0] != '\0')
+        zn_text_printf(&line, "%s\n", zn_fault_phrase(log).text);
     else if (log && log->shards.count > 0 && log->shards.unavailable_n == log->shards.count)
         zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards.count);
     else if (log && log->shards.unavailable_n > 0)
@@ -106,11 +88,44 @@ static enum MHD_Result handle_status(struct zn_http_exchange *x)
     return zn_http_respond(x, MHD_HTTP_OK, "application/json", &text);
 }
 
+/* Writes a recent health report. The requests share it, because each report makes a connection to
+ * every member. Returns 0 or an error of zmqnet_health_get(). */
+static int put_health(struct zmqnet_http *h, void (*put)(const zmqnet_health *, struct zn_text *),
+                      struct zn_text *out)
+{
+    int rc = 0;
+    pthread_mutex_lock(&h->health_lock);
+    if (h->health == NULL || zn_clock_us() >= h->health_until_us) {
+        zmqnet_health_free(&h->health);
+        zn_http_lock_node(h);
+        rc = h->node != NULL ? zmqnet_health_get(h->node, NULL, 0, &h->health) : ZMQNET_ECLOSED;
+        zn_http_unlock_node(h);
+        h->health_until_us = zn_clock_us() + ZN_HTTP_HEALTH_US;
+    }
+    if (rc == 0)
+        put(h->health, out);
+    pthread_mutex_unlock(&h->health_lock);
+    return rc;
+}
+
+static enum MHD_Result handle_health(struct zn_http_exchange *x)
+{
+    struct zn_text text = {0};
+    zn_json_add(&text, "{'v':1");
+    int rc = put_health(x->http, zn_health_json, &text);
+    zn_json_add(&text, "}\n");
+    if (rc == 0)
+        return zn_http_respond(x, MHD_HTTP_OK, "application/json", &text);
+    zn_text_free(&text);
+    return zn_http_respond_line(x, zn_http_status_of(rc), zmqnet_error_text(rc));
+}
+
 static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
 {
     struct zmqnet_http *h = x->http;
     struct zn_text text = {0};
     zn_metrics_text(x->status, &text);
+    put_health(h, zn_metrics_health, &text); /* the other metrics are useful without the report */
     zn_http_lock_node(h);
     if (h->node != NULL)
         zn_metrics_histograms(h->node, x->status, &text);
@@ -137,6 +152,7 @@ static const struct zn_http_route routes[] = {
     {"/", "GET", .handler = zn_http_respond_page},
     {"/send", "POST", .handler = zn_http_handle_send},
     {"/status", "GET", .handler = handle_status, .needs_status = true},
+    {"/health", "GET", .handler = handle_health},
     {"/events", "GET", .handler = handle_events},
     {"/metrics", "GET", .handler = handle_metrics, .needs_status = true},
     {"/livez", "GET", .handler = handle_livez, .needs_status = true, .is_public = true},

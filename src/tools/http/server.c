@@ -359,6 +359,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     pthread_rwlock_init(&h->node_lock, NULL);
     pthread_mutex_init(&h->turnstile, NULL);
+    pthread_mutex_init(&h->health_lock, NULL);
     h->body_bytes_max = zn_scaled_bytes(zn_scale_for(zn_memory_limit_bytes()), ZN_SIZE_HTTP_BODIES);
     pthread_mutex_init(&h->lock, NULL);
     zn_cond_init(&h->changed);
@@ -477,6 +478,8 @@ void zmqnet_http_close(zmqnet_http **http)
     zn_http_events_close(&h->events);
     if (h->locale != (locale_t)0)
         freelocale(h->locale);
+    zmqnet_health_free(&h->health);
+    pthread_mutex_destroy(&h->health_lock);
     pthread_mutex_destroy(&h->turnstile);
     pthread_rwlock_destroy(&h->node_lock);
     pthread_mutex_destroy(&h->lock);

@@ -4,52 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A stopped process still accepts TCP connections, like a host behind a firewall. So does a proxy
- * with nobody behind it. */
-#define NO_ANSWER                                                                                  \
-    "check whether %s is suspended (resume it with kill -CONT), whether another program uses "     \
-    "its address (ss -ltnp), or whether a firewall blocks it. If the replica is down behind a "    \
-    "proxy, start it"
-#define NOT_RUNNING "start %s with its usual program and options"
-#define NO_ROUTE "check the network and the machine that runs %s, and start it if it is down"
-#define WRONG_ADDRESS "check the address of %s in the peers file"
-
-static const char *const remedies[] = {
-    [ZMQNET_CAUSE_CONNECTING] = NO_ANSWER,
-    [ZMQNET_CAUSE_TIMEOUT] = NO_ANSWER,
-    [ZMQNET_CAUSE_HANDSHAKE] = NO_ANSWER,
-    [ZMQNET_CAUSE_NO_HELLO] = NO_ANSWER,
-    [ZMQNET_CAUSE_SILENT] = NO_ANSWER,
-    [ZMQNET_CAUSE_REFUSED] = NOT_RUNNING,
-    [ZMQNET_CAUSE_LEFT] = NOT_RUNNING,
-    [ZMQNET_CAUSE_UNREACHABLE] = NO_ROUTE,
-    [ZMQNET_CAUSE_RESET] = NO_ROUTE,
-    [ZMQNET_CAUSE_UNRESOLVED] = WRONG_ADDRESS,
-    [ZMQNET_CAUSE_NAME] = WRONG_ADDRESS,
-    [ZMQNET_CAUSE_OURSELVES] = WRONG_ADDRESS,
-    [ZMQNET_CAUSE_VERSION] = "use the same version of zmqnet on the sender and on %s",
-    [ZMQNET_CAUSE_ONE_WAY] = "check the sender's address in the peers file of %s, and allow "
-                             "connections in both directions",
-    [ZMQNET_CAUSE_LEGACY] = "ask a replica that runs zmqnet instead, because only replicas can "
-                            "talk to the legacy program at %s",
-    [ZMQNET_CAUSE_NOT_TEXT] = "send UTF-8 text, or replace the legacy program at %s with zmqnet",
-    [ZMQNET_CAUSE_CLASH] = "stop one of the two processes that use the same name, or rename it",
-    [ZMQNET_CAUSE_REJECTED] = "check that %s uses the same peers file, accepts messages of this "
-                              "size, and has free memory",
-    [ZMQNET_CAUSE_REMOVED] = "use another replica, or add %s to the peers file again",
-    [ZMQNET_CAUSE_NO_RIGHT] = "use a key that has the required right in the peers file. To list "
-                              "the rights, run: zmqnet keys show",
-    [ZMQNET_CAUSE_UNLISTED] = "give all replicas the same peers file, then run: zmqnet reload",
-    [ZMQNET_CAUSE_MESH] =
-        "check the address of %s, and that `mesh` is the same in both peers files",
-    [ZMQNET_CAUSE_SECURITY] = "use the same peers file as %s",
-    [ZMQNET_CAUSE_ITS_KEY] = "if you have revoked the key of %s, install the new key on that "
-                             "replica. Otherwise, use the same peers file as that replica",
-    [ZMQNET_CAUSE_OUR_KEY] =
-        "check that the sender uses the right secret key (the zmqnet command takes it with --key). "
-        "Unless you have revoked that key, add its public key to the peers file of %s",
-};
-
 const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name)
 {
     int i = zmqnet_peers_find(peers, name);
@@ -66,13 +20,5 @@ const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char ou
         snprintf(out, ZN_CAUSE_MAX, "%s, %s", zmqnet_cause_text(cause), scheme_end + 3);
     else
         snprintf(out, ZN_CAUSE_MAX, "%s", zmqnet_cause_text(cause));
-    return out;
-}
-
-const char *zn_hint_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])
-{
-    out[0] = '\0';
-    if ((size_t)cause < sizeof remedies / sizeof *remedies && remedies[cause] != NULL)
-        snprintf(out, ZN_REMEDY_MAX, remedies[cause], name);
     return out;
 }

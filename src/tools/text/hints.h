@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-/* Why a replica is unreachable, and the remedy. The macros return temporaries, as in text.h. */
+/* Why a replica is unreachable. The macro returns a temporary, as in text.h. */
 #ifndef ZN_TOOLS_TEXT_HINTS_H
 #define ZN_TOOLS_TEXT_HINTS_H
 
+#include "base/remedy.h"
 #include "zmqnet.h"
 
 #define ZN_CAUSE_MAX 384
-#define ZN_REMEDY_MAX 384
 
 /* Returns the "tcp://HOST:PORT" of a replica, or "" if the replica is not in the peers file. */
 const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name);
@@ -14,9 +14,5 @@ const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name);
  * localhost:3266". `endpoint` may come from another replica's peers file, and is "" if unknown. */
 #define ZN_CAUSE(endpoint, cause) zn_hint_cause(endpoint, cause, (char[ZN_CAUSE_MAX]){0})
 const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX]);
-/* Advice about a replica that cannot be reached for this cause, or "" if there is none. The advice
- * must suit any program that runs a replica, and not only `zmqnet serve`. */
-#define ZN_REMEDY(name, cause) zn_hint_remedy(name, cause, (char[ZN_REMEDY_MAX]){0})
-const char *zn_hint_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX]);
 
 #endif

@@ -1,36 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/text/status.h"
 
-#include <stdio.h>
 #include <string.h>
 
-#include "mesh/wire/status_fields.h"
 #include "tools/text/json.h"
-
-bool zn_status_is_up(enum zmqnet_state state)
-{
-    return state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SELF;
-}
-
-void zn_status_snapshot_failure(const struct zmqnet_raft_status *log,
-                                char text[ZN_SNAPSHOT_FAILURE_MAX])
-{
-    if (log->snapshot_signal != 0)
-        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "the snapshot process was killed by signal %u (%s)",
-                 log->snapshot_signal, strsignal((int)log->snapshot_signal));
-    else if (log->snapshot_error != 0)
-        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "%s", strerror((int)log->snapshot_error));
-    else
-        snprintf(text, ZN_SNAPSHOT_FAILURE_MAX, "the state could not be saved");
-}
-
-size_t zn_status_reached(const zmqnet_status *status)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < status->peers_n; i++)
-        n += zn_status_is_up(status->peers[i].state);
-    return n;
-}
 
 const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
 {
@@ -40,21 +13,13 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
     return NULL;
 }
 
-struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log, const char *name)
-{
-    for (size_t i = 0; i < log->members_n; i++)
-        if (strcmp(log->members[i].name, name) == 0)
-            return log->members[i];
-    return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
-}
-
 /* Each adds a field of *from to `out`. */
 #define JSON(type, number, member, key, ...) JSON_##type(key, from->member);
 #define JSON_NUMBER(key, value) zn_json_add(out, "%s:%ju", key, (uintmax_t)(value))
 #define JSON_BOOL(key, value) zn_json_add(out, "%s:%hhd", key, value)
 #define JSON_NAME(key, value) zn_json_add(out, "%s:%s", key, value)
 #define JSON_NAMES JSON_NAME
-#define JSON_MAP JSON_NAME
+#define JSON_LONG_TEXT JSON_NAME
 #define JSON_ERRNO(key, value) JSON_NAME(key, (value) != 0 ? strerror((int)(value)) : "")
 #define JSON_CHANGE(key, value) JSON_NAME(key, zmqnet_change_text(value))
 #define JSON_ROLE(key, value) JSON_NAME(key, zmqnet_role_name(value))
@@ -116,5 +81,25 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
     zn_json_add(out, "},'logs':[");
     for (size_t i = 0; i < s->logs_n; i++)
         log_json(&s->logs[i], out);
+    zn_json_add(out, "]");
+}
+
+void zn_health_json(const zmqnet_health *health, struct zn_text *out)
+{
+    zn_json_add(out, "'verdict':%s,'summary':%s,'needs_person':%hhd,'may_fail':%u,'members':[",
+                zmqnet_verdict_name(health->verdict), health->summary, health->needs_person,
+                health->may_fail_n);
+    for (size_t i = 0; i < health->members_n; i++) {
+        const struct zmqnet_member *m = zmqnet_health_member(health, i);
+        zn_json_add(out, "{'name':%s,'role':%s,'is_up':%hhd,'is_ready':%hhd,'is_leader':%hhd}",
+                    m->name, zmqnet_role_name(m->role), m->is_up, m->is_ready, m->is_leader);
+    }
+    zn_json_add(out, "],'problems':[");
+    for (size_t i = 0; i < health->problems_n; i++) {
+        const struct zmqnet_problem *p = zmqnet_health_problem(health, i);
+        zn_json_add(
+            out, "{'code':%s,'machine':%s,'log':%s,'needs_person':%hhd,'text':%s,'remedy':%s}",
+            zmqnet_problem_name(p->code), p->machine, p->log, p->needs_person, p->text, p->remedy);
+    }
     zn_json_add(out, "]");
 }

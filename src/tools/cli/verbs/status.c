@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet status`: which replica reaches which.
+ * `zmqnet status`: the health report, and the facts behind it. The exit code is 0 only if the
+ * verdict is "healthy".
  *
- * With -n: the view of one replica, a row for each replica of its peers file. Exit 0: all are up,
- * and its replicated log is ready; 3: a majority is up; 4: no majority is up; 5: the replica was
- * reached and did not answer; 6: the replica was not reached.
+ * With -n: the view of one replica, a row for each replica of its peers file. Exit 3: a majority is
+ * up; 4: no majority is up; 5: the replica was reached and did not answer; 6: the replica was not
+ * reached.
  *
  * Without -n: every replica is asked at once. The output has a row for each replica, reached or
- * not, and the connectivity matrix. Exit 0: all answer, all reach all, and the replicated log
- * tolerates the failure of any one replica, as for `zmqnet wait`; 3: a replica reaches a majority;
- * 4: no replica is known to reach a majority; 7: none answers, and one refuses our key.
- *
- * Neither exits with 0 while a replica accepts a key that our peers file lacks, or while states
- * differ.
+ * not, and the connectivity matrix. Exit 3: a replica reaches a majority; 4: no replica is known to
+ * reach a majority; 7: none answers, and one refuses our key.
  */
 #include <string.h>
 
+#include "log/admin/diagnosis.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
 #include "tools/cli/views/log.h"
@@ -24,33 +22,64 @@
 #include "tools/text/status.h"
 
 #define QUERY_MS 1000
+#define COLUMNS 80
 
-/* Adds a line for each replica that may accept a key which our peers file lacks. Returns whether
- * there is none. */
-static bool check_keys(const struct zn_views *v, struct zn_text *lines)
+/* ---- the health report ---- */
+
+/* Returns the command or the quotation with which a remedy ends, or NULL. */
+static const char *find_verbatim(const char *text)
 {
-    char why[ZN_SURVEY_TEXT_MAX];
-    for (size_t i = 0; i < v->survey.n; i++)
-        if (zn_survey_has_other_keys(&v->survey, i, why))
-            zn_text_printf(lines, "%s\n", why);
-    return lines->n == 0;
+    const char *quotation = strstr(text, " reports: ");
+    const char *command = strstr(text, ": zmqnet ");
+    if (quotation)
+        return quotation + strlen(" reports: ");
+    return command ? command + strlen(": ") : NULL;
 }
 
-/* A replica that is disputed, whose `save` hangs, whose program reports a problem, whose disk is
- * nearly full, or that knows of a shard in trouble or of an unrelated log is ready; but somebody
- * has to look. */
-static bool has_alarm(const struct zn_views *v)
+/* Appends sentences as indented lines of at most COLUMNS bytes. A command or a quotation at the end
+ * stays on one line, so that it can be copied and searched for. */
+static void put_paragraph(const char *text, int indent, struct zn_text *out)
 {
-    for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *s = v->views[i].status;
-        for (size_t k = 0; s != NULL && k < s->logs_n; k++)
-            if (s->logs[k].diverged_index != 0 || s->logs[k].stuck[0] != '\0' ||
-                s->logs[k].problem[0] != '\0' || s->logs[k].short_of_space ||
-                s->logs[k].shards.awaiting_space_n > 0 || s->logs[k].unrelated[0] != '\0' ||
-                s->logs[k].shards.unavailable_n + s->logs[k].shards.impaired_n > 0)
-                return true;
+    const char *verbatim = find_verbatim(text);
+    const char *end = verbatim ? verbatim - 1 : text + strlen(text);
+    while (text < end) {
+        const char *cut = text + strcspn(text, " ");
+        while (cut < end && cut + 1 + strcspn(cut + 1, " ") <= text + COLUMNS - indent)
+            cut += 1 + strcspn(cut + 1, " ");
+        zn_text_printf(out, "%*s%.*s\n", indent, "", (int)(cut - text), text);
+        text = cut + (cut < end);
     }
-    return false;
+    if (verbatim)
+        zn_text_printf(out, "%*s%s\n", indent + 2, "", verbatim);
+}
+
+static void health_text(const zmqnet_health *health, struct zn_text *out)
+{
+    zn_text_printf(out, "health: %s", zmqnet_verdict_name(health->verdict));
+    if (health->verdict != ZMQNET_VERDICT_UNAVAILABLE && health->may_fail_n == 0)
+        zn_text_add(out, ", no machine may fail");
+    else if (health->verdict != ZMQNET_VERDICT_UNAVAILABLE)
+        zn_text_printf(out, ", %u machine%s may fail", health->may_fail_n,
+                       zn_text_s(health->may_fail_n));
+    zn_text_add(out, "\n");
+    for (size_t i = 0; i < health->problems_n; i++) {
+        const struct zmqnet_problem *p = zmqnet_health_problem(health, i);
+        struct zn_text title = {0};
+        zn_text_printf(&title, "%s [%s%s%s%s]", p->text, zmqnet_problem_name(p->code),
+                       p->log[0] ? " in log " : "", p->log,
+                       p->needs_person ? ", needs a person" : "");
+        put_paragraph(zn_text_string(&title), 2, out);
+        put_paragraph(p->remedy, 4, out);
+        zn_text_free(&title);
+    }
+}
+
+/* Ends the JSON object of the output. */
+static void health_json(const zmqnet_health *health, struct zn_text *out)
+{
+    zn_json_add(out, "'health':{");
+    zn_health_json(health, out);
+    zn_json_add(out, "}}\n");
 }
 
 /* ---- one view ---- */
@@ -102,29 +131,25 @@ static void view_text(const struct zn_view *view, struct zn_text *out)
     zn_text_printf(out, "%zu/%zu replicas up\n", view->up, s->peers_n);
 }
 
-static int status_of_one(const struct zn_views *v)
+static int status_of_one(const struct zn_views *v, const zmqnet_health *health)
 {
     const struct zn_view *view = &v->views[0];
     struct zn_text out = {0};
     if (view->status == NULL)
         return zn_view_report(v, view);
-    struct zn_text keys = {0};
-    bool has_our_keys = check_keys(v, &keys);
     if (v->o->json) {
         zn_json_add(&out, "{'v':1,'name':%s", view->status->name);
         zn_status_json(view->status, &out);
-        zn_json_add(&out, "}\n");
+        health_json(health, &out);
     } else {
+        health_text(health, &out);
         view_text(view, &out);
         zn_log_text(&v->survey, &out);
-        zn_text_add(&out, zn_text_string(&keys));
     }
-    zn_text_free(&keys);
     zn_output_text(&out);
-    if (view->up == view->status->peers_n && !zn_status_unready(view->status) && has_our_keys &&
-        !has_alarm(v))
-        return 0;
-    return view->up * 2 > view->status->peers_n ? ZN_EXIT_DEGRADED : ZN_EXIT_NO_QUORUM;
+    if (view->up * 2 <= view->status->peers_n)
+        return ZN_EXIT_NO_QUORUM;
+    return health->verdict == ZMQNET_VERDICT_HEALTHY ? 0 : ZN_EXIT_DEGRADED;
 }
 
 /* ---- all views ---- */
@@ -149,27 +174,6 @@ static void replicas_text(const struct zn_views *v, struct zn_text *out)
     zn_text_columns(out, table);
 }
 
-/* What the matrix does not show. */
-static void findings_text(const struct zn_views *v, const struct zn_connectivity *m,
-                          struct zn_text *out)
-{
-    for (size_t i = 0; i < v->n; i++) {
-        const zmqnet_status *s = v->views[i].status;
-        if (zn_connectivity_is_full(m) && !v->views[i].sees_all)
-            zn_text_printf(
-                out,
-                "fix first: the peers file of %s, which does not list the same replicas as yours\n",
-                v->views[i].replica->name);
-        for (size_t k = 0; s != NULL && k < s->peers_n; k++)
-            if (s->peers[k].state == ZMQNET_STATE_UP &&
-                s->peers[k].cause == ZMQNET_CAUSE_LARGE_LOST)
-                zn_text_printf(out,
-                               "from %s to %s: %s. Lower the MTU on that path, or allow ICMP "
-                               "through the firewall\n",
-                               s->name, s->peers[k].name, zmqnet_cause_text(s->peers[k].cause));
-    }
-}
-
 static void all_json(const struct zn_views *v, const struct zn_connectivity *m, struct zn_text *out)
 {
     zn_json_add(out, "{'v':1,'answer':%zu,'of':%zu,'replicas':[", v->answered, v->n);
@@ -187,49 +191,45 @@ static void all_json(const struct zn_views *v, const struct zn_connectivity *m, 
     }
     zn_json_add(out, "]");
     zn_connectivity_json(m, out);
-    zn_json_add(out, "}\n");
 }
 
-static int status_of_all(const struct zn_views *v)
+static int status_of_all(const struct zn_views *v, const zmqnet_health *health)
 {
     struct zn_text out = {0};
     static struct zn_connectivity m; /* too large for the stack */
-    size_t sees_all = 0;
-    struct zn_fragile_log fragile;
     zn_connectivity_init(&m, v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
             zn_set_add(&m.silent, (int)i);
-    for (size_t i = 0; i < v->n; i++) {
+    for (size_t i = 0; i < v->n; i++)
         if (v->views[i].status != NULL)
             zn_connectivity_add(&m, (int)i, v->views[i].status);
-        sees_all += v->views[i].sees_all;
-    }
     zn_connectivity_analyze(&m);
-    struct zn_text keys = {0};
-    bool has_our_keys = check_keys(v, &keys);
     if (v->o->json) {
         all_json(v, &m, &out);
+        health_json(health, &out);
     } else {
+        health_text(health, &out);
         replicas_text(v, &out);
         zn_text_printf(&out, "%zu/%zu replicas answer\n", v->answered, v->n);
         zn_connectivity_text(&m, &out);
-        findings_text(v, &m, &out);
         zn_log_text(&v->survey, &out);
-        zn_text_add(&out, zn_text_string(&keys));
     }
-    zn_text_free(&keys);
     zn_output_text(&out);
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
-    bool is_healthy = zn_connectivity_is_full(&m) && sees_all == v->n && has_our_keys &&
-                      !has_alarm(v) && zn_survey_tolerates_failure(&v->survey, &fragile);
-    return is_healthy ? 0 : ZN_EXIT_DEGRADED;
+    return health->verdict == ZMQNET_VERDICT_HEALTHY ? 0 : ZN_EXIT_DEGRADED;
 }
 
 int zn_cmd_status(const struct zn_options *o)
 {
     struct zn_views *v = zn_views_open(o);
+    zmqnet_health *health;
     zn_views_query(v, QUERY_MS, UINT64_MAX);
-    return o->name != NULL ? status_of_one(v) : status_of_all(v);
+    int rc = zn_diagnose(&v->survey, NULL, &health);
+    if (rc != 0)
+        zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zmqnet_error_text(rc));
+    int code = o->name != NULL ? status_of_one(v, health) : status_of_all(v, health);
+    zmqnet_health_free(&health);
+    return code;
 }

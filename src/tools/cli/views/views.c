@@ -109,8 +109,6 @@ static void classify(const struct zn_views *v, struct zn_view *view, bool timed_
     else
         view->state = "down";
     view->up = s != NULL ? zn_status_reached(s) : 0;
-    view->sees_all =
-        s != NULL && view->up == s->peers_n && s->peers_n >= zmqnet_peers_count(v->peers);
     view->differs = s != NULL && s->peers_hash != zmqnet_peers_hash(v->peers);
 }
 
@@ -158,8 +156,8 @@ void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us)
         zn_latch_wait(&v->views[i].settled);
         classify(v, &v->views[i], timed_out[i]);
         v->answered += v->views[i].status != NULL;
-        v->survey.asked[i] =
-            (struct zn_survey_answer){v->views[i].replica->name, v->views[i].status};
+        v->survey.asked[i] = (struct zn_survey_answer){v->views[i].replica->name,
+                                                       v->views[i].status, v->views[i].cause};
     }
     if (v->answered == 0 && zn_command_signal(0) == 0)
         exit_if_refused(v);

@@ -16,9 +16,6 @@ struct zn_view {
     /* The number of replicas that this replica sees as up, including itself, or 0 without an
      * answer. Suspect replicas do not count. */
     size_t up;
-    /* The replica sees every replica in its peers file as up, and that file lists every replica in
-     * ours. */
-    bool sees_all;
     bool differs;            /* the peers file of the replica is not ours */
     int code;                /* the error of the last query; 0: none */
     enum zmqnet_cause cause; /* the cause of the error, if it adds anything to `code` */
