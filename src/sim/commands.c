@@ -12,6 +12,8 @@
 #include "base/units.h"
 #include "disk/files/snapshot_file.h"
 #include "log/admin/backup_client.h"
+#include "log/admin/diagnosis.h"
+#include "log/admin/findings.h"
 #include "log/admin/reload.h"
 #include "log/admin/survey.h"
 #include "os/clock.h"
@@ -21,6 +23,7 @@
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/verdict.h"
+#include "sim/workload.h"
 
 #define TIMEOUT_MS 3000
 #define BACKUP_MS 50000              /* then the check of liveness gets its turn */
@@ -28,6 +31,7 @@
 #define FAILOVER_MS 28000            /* less than a client waits for its only source */
 #define AFTERMATH_US (5 * ZN_SECOND) /* of a fault: restarts, and pauses between retries */
 #define GREEDY_CHUNKS 500
+#define STALL_FAILURES 5 /* failed appends that prove a stall */
 
 struct client {
     zmqnet_node *node;
@@ -145,7 +149,8 @@ static void ask_all(struct survey *survey, const struct client *client)
         uint64_t asked_us = sim_now_us();
         if (zmqnet_status_get(client->node, host->name, TIMEOUT_MS, status, NULL) == 0)
             check_complete(host, *status, asked_us);
-        answers->asked[answers->n++] = (struct zn_survey_answer){host->name, *status};
+        answers->asked[answers->n++] =
+            (struct zn_survey_answer){.name = host->name, .status = *status};
     }
 }
 
@@ -272,6 +277,19 @@ static bool shard_is_healthy(struct survey *survey, unsigned log)
     return true;
 }
 
+/* The answers show a cluster that works, so their diagnosis must not say that writes have stopped.
+ * Only full disks stop writes at replicas that are ready. */
+static void check_diagnosis(const struct zn_survey *answers)
+{
+    zmqnet_health *health;
+    int rc = zn_diagnose(answers, NULL, &health);
+    assert(rc == 0);
+    if (health->verdict == ZMQNET_VERDICT_UNAVAILABLE &&
+        zmqnet_health_problem(health, 0)->code != ZMQNET_PROBLEM_NO_SPACE)
+        SIM_FAIL(HEALTH, NULL, "all replicas are ready, but the report says: %s", health->summary);
+    zmqnet_health_free(&health);
+}
+
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
     ask_all(survey, client);
@@ -284,6 +302,8 @@ static bool cluster_is_healthy(struct survey *survey, const struct client *clien
         memset(survey->complete, 0, sizeof survey->complete);
     for (unsigned log = 0; log < sim_world.plan->logs && !sim_is_sharded(); log++)
         is_healthy = is_healthy && log_has_caught_up(survey, log);
+    if (is_healthy && sim_world.subject->is_built_in)
+        check_diagnosis(&survey->answers);
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
         zmqnet_status_free(&survey->of[i]);
     return is_healthy;
@@ -313,6 +333,77 @@ bool sim_command_is_complete(void)
     zmqnet_peers_free(&peers);
     zmqnet_close(&client.node);
     return would_return;
+}
+
+/* ---- health ---- */
+
+static bool calls_for_person(const zmqnet_health *health)
+{
+    for (size_t i = 0; i < health->problems_n; i++) {
+        const struct zmqnet_problem *problem = zmqnet_health_problem(health, i);
+        if (problem->needs_person &&
+            zn_findings_verdict_of(problem->code) == ZMQNET_VERDICT_UNAVAILABLE)
+            return true;
+    }
+    return false;
+}
+
+/* What each log had done when the operator began to watch it. */
+struct baseline {
+    uint64_t lengths[SIM_LOGS_MAX];
+    uint64_t failures[SIM_LOGS_MAX]; /* failures during a fault prove nothing, and move this */
+};
+
+/* Returns the log that has applied nothing new, and at which the most appends have failed. Returns
+ * -1 if every log has applied something. A log without failures may just have had no calls. */
+static int find_stalled_log(struct baseline *before, uint64_t *failures_n)
+{
+    int stalled = -1;
+    *failures_n = 0;
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        if (sim_now_us() < sim_world.faults_until_us)
+            before->failures[log] = sim_workload_failed_appends(log);
+        uint64_t n = sim_workload_failed_appends(log) - before->failures[log];
+        if (sim_history_length(log) == before->lengths[log] && n >= *failures_n) {
+            stalled = (int)log;
+            *failures_n = n;
+        }
+    }
+    return stalled;
+}
+
+void sim_command_check_health(void)
+{
+    if (!sim_world.plan->checks_health || sim_world.load != SIM_LOAD_FULL)
+        return;
+    struct baseline before;
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        before.lengths[log] = sim_history_length(log);
+        before.failures[log] = sim_workload_failed_appends(log);
+    }
+    struct client client = client_open(NULL);
+    struct sim_wait wait = sim_wait_for(NULL);
+    for (;;) {
+        uint64_t failures_n;
+        int log = find_stalled_log(&before, &failures_n);
+        uint64_t calm_us = sim_max(wait.since_us, sim_world.faults_until_us);
+        if (log < 0 || (failures_n == 0 && sim_now_us() > calm_us + 2 * AFTERMATH_US))
+            break;
+        zmqnet_health *health;
+        int rc = zmqnet_health_get(client.node, NULL, 0, &health);
+        assert(rc == 0);
+        bool is_reported = calls_for_person(health);
+        if (is_reported)
+            sim_note(SIM_STORY, "OPERATOR", "reads: %s", health->summary);
+        else if (sim_is_overdue(&wait) && failures_n >= STALL_FAILURES)
+            SIM_FAIL(HEALTH, NULL, "log %d: makes no progress, but the report calls nobody: %s",
+                     log, health->summary);
+        zmqnet_health_free(&health);
+        if (is_reported || sim_is_overdue(&wait))
+            break;
+        sim_keep_waiting(&wait, "log %d: makes no progress", log);
+    }
+    zmqnet_close(&client.node);
 }
 
 /* Returns the name of a quarantined file in or below this directory, or NULL. */

@@ -95,6 +95,8 @@
     X(body_bytes, 64, 8, 1 << 20) /* maximum size of a body */                                     \
     /* Selects a check of whitebox/cost_hooks.c. Random seeds never set it. */                     \
     X(checks_costs, 0, 0, 4)                                                                       \
+    /* The operator reads the health report at each break in a recipe (commands.h). */             \
+    X(checks_health, 0, 0, 1)                                                                      \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
     X(preempt_one_in, 0, 0, 1000)                                                                  \
@@ -209,7 +211,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* amount=2 restarts a shard empty instead of restoring it. */                                 \
     X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4)                                             \
     /* With amount=1, the target is first cut off while a backup is taken, so that the replica */  \
-    /* from which the log is restored is behind that backup. */                                    \
+    /* from which the log is restored is behind that backup. With amount=2 and `checks_health`, */ \
+    /* the other machines first return with empty disks. */                                        \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \

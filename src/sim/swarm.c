@@ -994,6 +994,14 @@ void sim_swarm_draw_runner(struct sim_plan *plan)
         plan->runner_ms = PICK(&r, 1, 1, 10);
 }
 
+void sim_swarm_draw_health(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 2);
+    if (plan->checks_costs == 0 && one_in(&r, 4))
+        plan->checks_health = 1;
+}
+
 /* ---- for the programs of users ---- */
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

@@ -24,6 +24,8 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
 void sim_swarm_draw_program_kind(struct sim_plan *plan);
 /* Gives the logs of one seed in four a runner (log/actor/runner.h). Call this last. */
 void sim_swarm_draw_runner(struct sim_plan *plan);
+/* Makes the operator of one seed in four read the health report. */
+void sim_swarm_draw_health(struct sim_plan *plan);
 /* sim_swarm_draw_for_user() draws a plan for a user's program with these traits. The plan is short,
  * and contains only faults that a program can notice. */
 struct sim_traits {

@@ -103,9 +103,14 @@ void sim_verdict_skip(const struct sim_step *step)
                  text);
 }
 
+bool sim_is_overdue(const struct sim_wait *wait)
+{
+    return sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + LIVENESS_TIMEOUT_US;
+}
+
 void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)
 {
-    if (sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + LIVENESS_TIMEOUT_US) {
+    if (sim_is_overdue(wait)) {
         char what[SIM_TEXT_MAX];
         va_list args;
         va_start(args, format);

@@ -44,6 +44,7 @@
     X(OVERLOAD, "overload")                                                                        \
     X(AVAILABILITY, "availability") /* availability.h */                                           \
     X(READINESS, "readiness")       /* the rules of log/host/shards/shard_map.h */                 \
+    X(HEALTH, "health")             /* the health report tells whether a log makes progress */     \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources") /* memory stays bounded, and nothing leaks */                        \
     /* Calls cause a bounded number of entries, messages and turns. */                             \
@@ -149,6 +150,8 @@ struct sim_wait {
  * not happened yet. */
 void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Returns whether sim_keep_waiting() would fail now. */
+bool sim_is_overdue(const struct sim_wait *wait);
 static inline struct sim_wait sim_wait_for(const struct sim_host *host)
 {
     return (struct sim_wait){.host = host, .since_us = sim_now_us()};

@@ -285,6 +285,10 @@ static bool take_refusal(struct call *call, const zmqnet_result *result)
     return true;
 }
 
+static uint64_t failed_appends_n[SIM_LOGS_MAX];
+
+uint64_t sim_workload_failed_appends(unsigned log) { return failed_appends_n[log]; }
+
 static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
@@ -294,6 +298,7 @@ static void appended(const zmqnet_result *result, void *arg)
     if (take_refusal(call, result))
         return;
     call_end(call, status, result->cause);
+    failed_appends_n[call->at->number] += status != 0;
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
         if (result->index != call->body->entry_index)

@@ -23,6 +23,9 @@ void sim_workload_await_probes(void);
  * the last fault. */
 void sim_workload_burst_when_calm(void);
 
+/* Returns how many appends to this log have failed so far, at all hosts. */
+uint64_t sim_workload_failed_appends(unsigned log);
+
 /* Checks that no open call of the process is overdue. This is needed because the process may be
  * killed before the call ends. */
 void sim_workload_check_open(const struct sim_host *host);

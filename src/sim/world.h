@@ -13,7 +13,7 @@
  *   operator.c    follows one recipe of recipes/ at a time
  *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
- *   commands.c    what `zmqnet reload`, `wait` and `backup` do
+ *   commands.c    what `zmqnet reload`, `wait`, `status` and `backup` do
  *   nemesis.c     faults
  *   service.c     main() of replicas and clients, and the service manager that restarts them
  *   deployment.c  the peers file and the keys, at the operator and on each machine

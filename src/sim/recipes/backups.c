@@ -101,19 +101,43 @@ static struct survivors find_keepers(unsigned log, const struct survivors *all)
     return keepers;
 }
 
+static bool survives(const struct sim_host *host, const struct survivors *survivors)
+{
+    for (int i = 0; i < survivors->n; i++)
+        if (survivors->hosts[i] == host)
+            return true;
+    return false;
+}
+
+/* Before the operator turns to a restore, the lost machines return with empty disks. All machines
+ * then run and reach each other, and yet the log cannot continue. */
+static void try_empty_disks(const struct survivors *survivors)
+{
+    SIM_EACH_REPLICA (host) {
+        if (host->listing.listed && !survives(host, survivors)) {
+            sim_deploy_empty_disk(host);
+            sim_service_start(host);
+        }
+    }
+    sim_sleep(SIM_SETTLE_US);
+    sim_command_check_health();
+    SIM_EACH_REPLICA (host)
+        if (!survives(host, survivors))
+            sim_service_kill(host);
+}
+
 /* Kills the other replicas. If no survivor keeps a shard, one of its members survives, too. */
 static void kill_all_but(struct survivors *survivors)
 {
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         if (find_keepers(log, survivors).n == 0)
             survivors->hosts[survivors->n++] = sim_keeper_of(log, survivors->hosts[0]);
-    SIM_EACH_REPLICA (host) {
-        bool survives = false;
-        for (int i = 0; i < survivors->n; i++)
-            survives |= survivors->hosts[i] == host;
-        if (!survives)
+    SIM_EACH_REPLICA (host)
+        if (!survives(host, survivors))
             sim_service_kill(host);
-    }
+    sim_command_check_health();
+    if (sim_world.plan->checks_health && sim_world.recipe.amount == 2)
+        try_empty_disks(survivors);
 }
 
 void sim_recipe_restore(const struct sim_host *source, enum sim_action how)

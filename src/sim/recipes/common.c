@@ -41,6 +41,7 @@ bool sim_is_one_of_three_members(const struct sim_host *host)
 
 void sim_take_break(void)
 {
+    sim_command_check_health();
     if (sim_one_in(3))
         sim_sleep(sim_random_below(sim_world.recipe.for_ms + 1) * ZN_MS);
 }
