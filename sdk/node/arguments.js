@@ -130,6 +130,7 @@ const FUNCTIONS = [isPlain, "a plain object with functions"];
 /* Of service(), table(), index(), open() and using(). */
 export const SERVICE_RULES = {
     ...RULES,
+    wait: FLAG,
     state: [isFunction, "a function that returns the initial state"],
     commands: FUNCTIONS,
     queries: FUNCTIONS,

@@ -8,7 +8,7 @@ import { genericErrors, textOf } from "./errors.js";
 
 const MIB = 1 << 20;
 const CHANNEL_REPLICAS = 128; // ZMQNET_CHANNEL_REPLICAS
-const SEE_STATUS = "To see the state of each replica, run `zmqnet status`";
+const SEE_STATUS = "health() reports the cause";
 const KEY_ADVICE = "Check that this process uses the right key file, and the replicas' peers file";
 const ADVICE = {
     MESH: KEY_ADVICE,
@@ -60,10 +60,7 @@ function mistakeText(kind, facts) {
         return `the peers file lists no replica "${name}". Its replicas are ${replicas.join(", ")}`;
     }
     if (kind === "ENOLOG" && isService)
-        return (
-            `the replicas do not run ${logTitle(facts)}. To list services, run \`zmqnet ` +
-            "status`"
-        );
+        return `the replicas do not run ${logTitle(facts)}. Check its name and the peers file`;
     if (kind === "ENOLOG")
         return (
             `${logTitle(facts)} was not found, or does not accept this ${noun}. If there are ` +

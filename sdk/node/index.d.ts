@@ -19,6 +19,8 @@ export class MeshError extends Error {
     readonly kind: string;
     /** The outcome of the message or entry, or undefined if it never left this program. */
     readonly receipt?: Receipt | Result;
+    /** If a service was not ready in time, the last health report, which explains why. */
+    readonly health?: Health;
 }
 /** Too few replicas have acked. */
 export class NoQuorum extends MeshError {}
@@ -362,6 +364,12 @@ export interface LogStatus {
     unrelated: string;
     /** Calls fail with ECONFLICT until the replicas of one of two unrelated logs stop. */
     conflict: boolean;
+    /** The value of the code under which a health report lists `problem`, or 0. */
+    problemCode: number;
+    /** How long the replica has not been ready, or has known of an unavailable shard. */
+    waitingS: number;
+    /** Why the log waits for an operator or has stopped at this replica, or "". */
+    blocker: string;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;
@@ -392,6 +400,45 @@ export interface Status {
     /** The steps of a message, newest first. Only trace() fills this list. */
     steps: Step[];
     stepsAgeUs: number;
+}
+
+/** One problem of an installation. Act on `code`, because the wording may change. */
+export interface Problem {
+    /** Such as "no_majority". docs/guides/runbook.md explains each code. */
+    code: string;
+    /** The replica that has the problem, or "". */
+    machine: string;
+    /** The log or the service that has the problem, or "" if it is not about one. */
+    log: string;
+    /** The problem will not end unless somebody acts. */
+    needsPerson: boolean;
+    /** A sentence for the users of your product, which never mentions zmqnet. */
+    text: string;
+    /** For the operator: the technical details, and what to do. */
+    remedy: string;
+}
+
+/** A replica of the peers file, as a health report shows it. */
+export interface Machine {
+    name: string;
+    role: Role;
+    isUp: boolean;
+    isReady: boolean;
+    isLeader: boolean;
+}
+
+/** Whether an installation works, and what is wrong with it. */
+export interface Health {
+    verdict: "healthy" | "degraded" | "unavailable";
+    /** For the users of your product: the consequence, and then the main causes. */
+    summary: string;
+    /** Whether any problem needs a person. */
+    needsPerson: boolean;
+    /** How many more machines may fail before writes stop. */
+    mayFail: number;
+    members: Machine[];
+    /** The most important problem comes first. */
+    problems: Problem[];
 }
 
 /** A histogram. counts[i] is the number of durations that exceed the previous bound and are at most
@@ -605,6 +652,15 @@ declare class MeshNode<
      * @throws {NoLeader | NeverSent | Unknown | MeshError} Unknown means that the backup timed out
      */
     backup(path: string, options?: BackupOptions): Promise<number>;
+    /**
+     * Ask the replicas for their status, and diagnose the installation. The call needs neither a
+     * leader nor a majority. A replica that does not answer is a problem in the report, and not an
+     * error. Each call makes its own connections, so call it at most about once a second.
+     * @param options.log the only log to examine. By default, all logs are examined
+     * @param options.timeout how many milliseconds to wait for a silent replica (default: 2000)
+     * @throws {MeshError} if this node is closed
+     */
+    health(options?: { log?: string; timeout?: number }): Promise<Health>;
     /**
      * Get the status of this node. A client can pass `name` to get the status of that replica.
      * @throws {Unknown | NeverSent}
@@ -832,9 +888,9 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
     /** Request a snapshot at this replica. `snapshotIndex` of logStatus() shows when the snapshot
      * is durable. */
     snapshot(log?: string): void;
-    /** Report a problem that an operator must solve. `zmqnet status` shows the problem and fails,
-     * and `zmqnet wait --log` does not succeed. The replica continues to serve. An empty text
-     * clears the problem, and so does a restart. */
+    /** Report a problem that an operator must solve. health() and `zmqnet status` list it with the
+     * code "program", and `zmqnet wait --log` does not succeed. The replica continues to serve. An
+     * empty text clears the problem, and so does a restart. */
     setProblem(text: string, log?: string): void;
     /** Get histograms of the latencies that were measured since the log was opened. */
     timings(log?: string): Timings;

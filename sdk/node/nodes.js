@@ -104,6 +104,11 @@ function settleStatus(value, status) {
     return value;
 }
 
+function settleHealth(health, status) {
+    checkStatus(health, status);
+    return health;
+}
+
 function settleBackup(indexOrText, status) {
     if (status !== 0) throw errorOf(status, indexOrText);
     return indexOrText;
@@ -139,6 +144,7 @@ class MeshNode extends EventEmitter {
     #timeout;
     #logName;
     #logs;
+    #healthCalls = new Map(); // those in flight, by their options
 
     constructor(handle, name, { key, timeout, log }, logs) {
         super();
@@ -259,6 +265,22 @@ class MeshNode extends EventEmitter {
         const start = (native, call, left) => addon.backup(native, call, left, path, log);
         const call = { signal, timeout, cancel: addon.cancelBackup };
         return this.#handle.call("backup", call, start, settleBackup);
+    }
+
+    /* The jobs of a node run one at a time, and each may wait for a replica that is silent. So
+     * equal calls share a job, or a busy web server would queue them without end. */
+    async health(given) {
+        const { log, timeout } = checkOptions(given, ["log", "timeout"]);
+        const key = JSON.stringify([log, timeout]);
+        if (!this.#healthCalls.has(key)) {
+            const start = (native, call) => addon.health(native, call, timeout, log);
+            const call = this.#handle.call("job", { timeout: Infinity }, start, settleHealth);
+            this.#healthCalls.set(
+                key,
+                call.finally(() => this.#healthCalls.delete(key)),
+            );
+        }
+        return this.#healthCalls.get(key);
     }
 
     async status(name, given) {
@@ -432,9 +454,10 @@ export class Replica extends MeshNode {
         addon.snapshot(this.#handle.native, this.#ownLog(log).number);
     }
 
-    setProblem(text, log) {
+    /* Only a service passes `code`, a value of ZMQNET_PROBLEMS. */
+    setProblem(text, log, code = undefined) {
         checkRequired({ text });
-        addon.setProblem(this.#handle.native, this.#ownLog(log).number, text);
+        addon.setProblem(this.#handle.native, this.#ownLog(log).number, text, code);
     }
 
     timings(log) {

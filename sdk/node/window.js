@@ -22,8 +22,8 @@ const noTurn = () =>
     errorOf(
         STATUS.EFULL,
         "the call was never sent, because the calls queued before it were not answered in " +
-            "time. Make fewer calls at a time, or raise `timeout`. To check the replicas, run " +
-            "`zmqnet status`",
+            "time. Make fewer calls at a time, or raise `timeout`. To check the replicas, call " +
+            "health()",
     );
 
 export class Window {

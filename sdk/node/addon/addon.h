@@ -29,7 +29,7 @@
     X(open_log, openLog)         /* handle, log, options */                                        \
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
     X(snapshot, snapshot)        /* handle, log */                                                 \
-    X(set_problem, setProblem)   /* handle, log, text */                                           \
+    X(set_problem, setProblem)   /* handle, log, text, code */                                     \
     X(log_status, logStatus)     /* handle, log */                                                 \
     X(shard_of, shardOf)         /* key, shards */                                                 \
     X(timings, timings)          /* handle, logName */                                             \
@@ -65,6 +65,7 @@
     X(run_watched, runWatched) /* watchdog, run, interruptMs, fatalMs */                           \
     /* jobs.c */                                                                                   \
     X(reload, reload)                          /* handle, call, options, peer */                   \
+    X(health, health)                          /* handle, call, timeout, logName */                \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \
     X(stop, stop)                              /* handle, call, grace */                           \
     X(close, close)                            /* handle, call */

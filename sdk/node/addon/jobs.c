@@ -8,6 +8,7 @@
 
 #include "addon.h"
 #include "calls.h"
+#include "structs.h"
 
 struct job {
     void (*run)(const struct job *job); /* posts the completion */
@@ -17,6 +18,8 @@ struct job {
     bool force;
     zmqnet_raft *raft;
     char peer[PATH_MAX]; /* "": this node */
+    bool has_log;
+    char log[PATH_MAX];
 };
 
 static void *run_job(void *arg)
@@ -67,6 +70,38 @@ napi_value addon_reload(napi_env env, napi_callback_info info)
         .force = js_to_bool(env, js_get(env, call.arguments.at[2], "force")),
     };
     js_to_text(env, call.arguments.at[3], job.peer);
+    return call_started(&call, start(&call, &job));
+}
+
+static napi_value health_to_js(napi_env env, const void *health) { return js_health(env, health); }
+
+static void free_health(void *data)
+{
+    zmqnet_health *health = data;
+    zmqnet_health_free(&health);
+}
+
+static void get_health(const struct job *job)
+{
+    struct event *completion = job->completion;
+    zmqnet_health *health = NULL;
+    completion->status =
+        zmqnet_health_get(job->handle->node, job->has_log ? job->log : NULL, job->ms, &health);
+    if (health) {
+        completion->data = health;
+        completion->to_js = health_to_js;
+        completion->free_data = free_health;
+    }
+    event_post(completion);
+}
+
+napi_value addon_health(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    struct job job = {.run = get_health, .ms = js_to_uint32(env, call.arguments.at[2])};
+    job.has_log = js_to_text(env, call.arguments.at[3], job.log) != NULL;
     return call_started(&call, start(&call, &job));
 }
 

@@ -355,7 +355,7 @@ static void set_camel_case(napi_env env, napi_value object, const char *member, 
 #define FROM_BOOL(value) js_bool(env, value)
 #define FROM_NAME(value) js_text(env, value)
 #define FROM_NAMES FROM_NAME
-#define FROM_MAP FROM_NAME
+#define FROM_LONG_TEXT FROM_NAME
 #define FROM_CHANGE(value) js_text(env, change_name((int)(value)))
 #define FROM_ROLE(value) js_text(env, zmqnet_role_name(value))
 #define FROM_MEMBERS(value) js_members(env, from)
@@ -436,5 +436,48 @@ napi_value js_timings(napi_env env, const struct zmqnet_raft_timings *timings)
     js_set(env, o, "fsync", js_timing(env, &timings->fsync));
     js_set(env, o, "apply", js_timing(env, &timings->apply));
     js_set(env, o, "snapshot", js_timing(env, &timings->snapshot));
+    return o;
+}
+
+/* ---- health ---- */
+
+static napi_value js_machine(napi_env env, const struct zmqnet_member *member)
+{
+    napi_value o = js_object(env);
+    js_set(env, o, "name", js_text(env, member->name));
+    js_set(env, o, "role", js_text(env, zmqnet_role_name(member->role)));
+    js_set(env, o, "isUp", js_bool(env, member->is_up));
+    js_set(env, o, "isReady", js_bool(env, member->is_ready));
+    js_set(env, o, "isLeader", js_bool(env, member->is_leader));
+    return o;
+}
+
+static napi_value js_problem(napi_env env, const struct zmqnet_problem *problem)
+{
+    napi_value o = js_object(env);
+    js_set(env, o, "code", js_text(env, zmqnet_problem_name(problem->code)));
+    js_set(env, o, "machine", js_text(env, problem->machine));
+    js_set(env, o, "log", js_text(env, problem->log));
+    js_set(env, o, "needsPerson", js_bool(env, problem->needs_person));
+    js_set(env, o, "text", js_text(env, problem->text));
+    js_set(env, o, "remedy", js_text(env, problem->remedy));
+    return o;
+}
+
+napi_value js_health(napi_env env, const zmqnet_health *health)
+{
+    napi_value members = js_array(env);
+    for (size_t i = 0; i < health->members_n; i++)
+        js_set_at(env, members, i, js_machine(env, zmqnet_health_member(health, i)));
+    napi_value problems = js_array(env);
+    for (size_t i = 0; i < health->problems_n; i++)
+        js_set_at(env, problems, i, js_problem(env, zmqnet_health_problem(health, i)));
+    napi_value o = js_object(env);
+    js_set(env, o, "verdict", js_text(env, zmqnet_verdict_name(health->verdict)));
+    js_set(env, o, "summary", js_text(env, health->summary));
+    js_set(env, o, "needsPerson", js_bool(env, health->needs_person));
+    js_set(env, o, "mayFail", js_number(env, health->may_fail_n));
+    js_set(env, o, "members", members);
+    js_set(env, o, "problems", problems);
     return o;
 }

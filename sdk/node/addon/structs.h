@@ -29,6 +29,7 @@ napi_value js_snapshot(napi_env env, const struct zmqnet_snapshot *snapshot);
 napi_value js_shard(napi_env env, const struct zmqnet_shard *shard);
 napi_value js_log_event(napi_env env, const struct zmqnet_raft_event *event);
 
+napi_value js_health(napi_env env, const zmqnet_health *health);
 napi_value js_status(napi_env env, const zmqnet_status *status);
 napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log);
 napi_value js_timings(napi_env env, const struct zmqnet_raft_timings *timings);

@@ -17,6 +17,11 @@ export const isTransient = (error) =>
 /* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
 async function persist(host, noun, body, { timeout, signal }, attempt, mayRetry = () => true) {
     const deadline = performance.now() + timeout;
+    // After `wait: false`. An older release might answer while this one is starting.
+    while (host.mustWait?.(deadline - performance.now() < 2 * RETRY_MS)) {
+        signal?.throwIfAborted();
+        await sleep(RETRY_MS);
+    }
     for (;;) {
         try {
             return await attempt(Math.max(1, Math.floor(deadline - performance.now())));

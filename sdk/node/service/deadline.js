@@ -78,6 +78,7 @@ const digestOf = (body) => createHash("sha256").update(body).digest("latin1");
  * interruption is not enough for a quarantine, because a stall of the machine may be its cause. */
 export class Quarantine {
     #untilByDigest = new Map();
+    #latest = { name: "", until: 0 }; // the last query to enter, and when it leaves
 
     constructor(limitMs) {
         this.ms = QUARANTINE_FACTOR * limitMs;
@@ -88,12 +89,22 @@ export class Quarantine {
         return all.size > 0 && performance.now() < all.get(digestOf(body));
     }
 
-    record(body, wasInterrupted) {
+    /* For the health report. It is "" if no query is in quarantine. */
+    get problem() {
+        if (performance.now() >= this.#latest.until) return "";
+        return (
+            `the query ${this.#latest.name} was interrupted twice in a row, and is suspended for ` +
+            `these arguments for ${this.ms / 1000} s. Correct the query, or raise \`runTimeout\``
+        );
+    }
+
+    record(name, body, wasInterrupted) {
         const all = this.#untilByDigest;
         if (all.size === 0 && !wasInterrupted) return;
         const digest = digestOf(body);
         const isRepeat = all.delete(digest);
         if (wasInterrupted) all.set(digest, isRepeat ? performance.now() + this.ms : 0);
+        if (wasInterrupted && isRepeat) this.#latest = { name, until: all.get(digest) };
         if (all.size > QUARANTINE_QUERIES_MAX) all.delete(all.keys().next().value);
     }
 }

@@ -24,7 +24,16 @@ const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to removed fiel
 const INTERVAL_MS_MIN = 10;
 const INTERVAL_MS_MAX = 3660 * 86400000;
 /* Members of the handle. With `then`, it would pass for a promise. */
-const RESERVED = ["using", "watch", "isReplica", "client", "whileLeading", "close", "then"];
+const RESERVED = [
+    "using",
+    "watch",
+    "isReplica",
+    "client",
+    "health",
+    "whileLeading",
+    "close",
+    "then",
+];
 
 const isName = (name) => /^[A-Za-z_]\w*$/.test(name) && name !== "__proto__";
 

@@ -111,9 +111,9 @@ export class Executor {
     revision;
     /* Gets the milliseconds until new work is due. That work has not committed yet. */
     onDue = () => {};
+    quarantine; // undefined without a `runTimeout`
     #onFailure;
     #runTimeout;
-    #quarantine;
     #call; // while its method runs
     /* Only this process can have its leader run a step. No client knows the secret. */
     #secret = randomBytes(16).toString("hex");
@@ -126,7 +126,7 @@ export class Executor {
         this.counters = new Counters(definition);
         this.#onFailure = onFailure;
         this.#runTimeout = runTimeout;
-        this.#quarantine = runTimeout && new Quarantine(runTimeout);
+        this.quarantine = runTimeout && new Quarantine(runTimeout);
         this.#whyNotYet = `${definition.name} is starting`;
     }
 
@@ -198,9 +198,9 @@ export class Executor {
         const callerMs = Math.max(RUN_MS_MIN, leftMs - Math.min(ANSWER_MS, leftMs / 4));
         const ms = Math.min(limitMs, callerMs);
         return this.#counted(name, isCommand, () => {
-            if (!isCommand && this.#quarantine.has(body)) return this.#quarantined(name);
+            if (!isCommand && this.quarantine.has(body)) return this.#quarantined(name);
             const outcome = runCall(ms, limitMs, attempt);
-            if (!isCommand) this.#quarantine.record(body, outcome === undefined);
+            if (!isCommand) this.quarantine.record(name, body, outcome === undefined);
             return outcome ?? this.#interrupted(name, isCommand, store, ms);
         });
     }
@@ -208,7 +208,7 @@ export class Executor {
     #quarantined(name) {
         const reply =
             `${name} has failed: it was interrupted twice in a row with these arguments, so this ` +
-            `replica does not run it for ${this.#quarantine.ms / 1000} s. ${REMEDY}`;
+            `replica does not run it for ${this.quarantine.ms / 1000} s. ${REMEDY}`;
         return { code: CODE_FAILED, reply };
     }
 

@@ -13,10 +13,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { explain, reword } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
+import { isOutage } from "../watch.js";
 import { merge } from "./deploy.js";
 import { Election, SEVERAL, checkDirectory, servicesIn } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
-import { ASK_MS, RunningReplica } from "./replica.js";
+import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
 
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
@@ -25,6 +26,9 @@ const JOB_RETRY_MS = 1000;
 const FIRST_REPORT_MS = 2000; // of what open() waits for
 const REPORT_MS = 5000;
 const RESTART_MS = 10000; // how long a client without a peers file waits for the local replica
+const HEALTH_MS = 1000; // between two health reports during that wait
+const START_MS = 2000; // for which health() waits until this process has started its replica
+const REMEDIES_MAX = 3; // in one log line
 const WHY_SOLO = "Without `name` or ZMQNET_NAME, a replica is called solo";
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
@@ -40,21 +44,27 @@ export class Host {
     #election; // undefined: only a client
     #replica; // undefined: the replica does not run here
     #isReady = false; // it has been, and then stays so
-    #waitsFor = "its replica is starting";
+    #waitsFor = STARTING; // what only this process knows about the wait
+    #hasCompeted = false; // it has started the replica, or has found that it must not
+    #health; // the last report during the wait
+    #failure; // of a startup that open() has not waited for
     #peersStamp;
     /* Of whileLeading(): { program, job, leadership, done }, the last two of its latest run. */
     #jobs = [];
     #closing = new AbortController();
     #running;
 
-    /* `services` are from hostedOf(). The host sets their `client`, `isClosed` and
-     * `whyNoReplica`. */
+    /* `services` are from hostedOf(). The host sets their `client`, `isClosed`,
+     * `whyNoReplica` and `mustWait`. */
     constructor(services, settings) {
         this.#services = services;
         this.#name = services.map(({ definition }) => definition.name).join(", ");
         this.#programs = services.map(({ program }) => program);
         this.#settings = settings;
-        for (const service of services) service.whyNoReplica = () => this.#election?.whyNot;
+        for (const service of services) {
+            service.whyNoReplica = () => this.#election?.whyNot;
+            if (!settings.waits) service.mustWait = (isLate) => this.#mustWait(isLate);
+        }
     }
 
     get isReplica() {
@@ -64,13 +74,44 @@ export class Host {
     async open() {
         try {
             await this.#enter();
-            await this.#becomeReady();
+            if (this.#settings.waits) await this.#becomeReady(this.#settings.readyTimeout);
         } catch (error) {
             await this.#resign();
             await this.#leave();
             throw error;
         }
         this.#running = this.#run();
+    }
+
+    /* Of one service, or of all. The replica is asked if it runs here, because only the replica can
+     * report on itself after it was removed from the peers file. */
+    async health(log, timeout) {
+        // Right after `wait: false`, a report would call for a person to start the replica.
+        const until = performance.now() + (timeout ?? START_MS);
+        while (this.#election && !this.#hasCompeted && !this.#failure && performance.now() < until)
+            await pause(OPENING_POLL_MS);
+        if (this.#failure) throw this.#failure;
+        // The replica fails only if it is just stopping.
+        const own = await this.#replica?.health({ log, timeout }).catch(() => undefined);
+        return own ?? this.#services[0].client.health({ log, timeout });
+    }
+
+    /* Whether a call must wait for the startup. Throws if the call cannot wait any longer. */
+    #mustWait(isLate) {
+        if (this.#failure) throw this.#failure;
+        if (this.#isReady || this.#closing.signal.aborted) return false;
+        if (isLate) throw this.#notReady();
+        return true;
+    }
+
+    /* The message has no remedy, because the users of a product may see it. */
+    #notReady() {
+        const health = this.#health;
+        let text = this.#waitsFor;
+        if (health && health.verdict !== "healthy")
+            text = text === STARTING ? health.summary : `${health.summary} (${text})`;
+        const error = errorOf(STATUS.ENOLEADER, `${this.#name} is not ready: ${text}`);
+        return Object.assign(error, { health });
     }
 
     close() {
@@ -126,16 +167,25 @@ export class Host {
         }
     }
 
-    async #becomeReady() {
-        const deadline = performance.now() + (this.#settings.readyTimeout ?? Infinity);
+    async #becomeReady(timeout = Infinity) {
+        const deadline = performance.now() + timeout;
+        const log = this.#programs.length === 1 ? this.#programs[0] : undefined;
         let reportAt = performance.now() + FIRST_REPORT_MS;
-        for (;;) {
+        let healthAt = performance.now() + HEALTH_MS;
+        while (!this.#isReady && !this.#closing.signal.aborted) {
             const hasProgressed = await this.#turn();
             if (this.#isReady) return;
-            const text = `${this.#name} is not ready: ${this.#waitsFor}`;
-            if (performance.now() > deadline) throw errorOf(STATUS.ENOLEADER, text);
+            if (hasProgressed) {
+                this.#health = undefined; // it is out of date, and a new one would delay the steps
+            } else if (performance.now() > healthAt) {
+                this.#health = await this.health(log, ASK_MS).catch(() => undefined);
+                healthAt = performance.now() + HEALTH_MS;
+            }
+            if (performance.now() > deadline) throw this.#notReady();
             if (performance.now() > reportAt) {
-                printError(text);
+                const problems = this.#health?.problems.slice(0, REMEDIES_MAX) ?? [];
+                const remedies = problems.map(({ code, remedy }) => ` [${code}] ${remedy}`);
+                printError(this.#notReady().message + remedies.join(""));
                 reportAt = performance.now() + REPORT_MS;
             }
             if (!hasProgressed) await pause(OPENING_POLL_MS);
@@ -146,7 +196,11 @@ export class Host {
     async #run() {
         const { signal } = this.#closing;
         const ref = this.#election !== undefined;
-        while (!signal.aborted) {
+        await this.#becomeReady().catch((error) => {
+            this.#failure = error;
+            printError(`${this.#name}:`, error instanceof MeshError ? error.message : error);
+        });
+        while (!signal.aborted && !this.#failure) {
             try {
                 if (!(await this.#turn())) await pause(POLL_MS, { signal, ref });
             } catch (error) {
@@ -190,7 +244,8 @@ export class Host {
         } catch (error) {
             explain(error, { noun: "query", target: this.#programs.join(" or "), isService: true });
             const { peers } = this.#settings;
-            this.#waitsFor = `this process is only a client of ${peers}: ${error.message}`;
+            const detail = isOutage(error) ? "" : `: ${error.message}`;
+            this.#waitsFor = `this process is only a client of ${peers}${detail}`;
         }
     }
 
@@ -212,12 +267,11 @@ export class Host {
         const isEligible = election.isEligible(siblings.newer.length > 0);
         if (this.#replica && !isEligible) await this.#resign();
         else if (!this.#replica && isEligible && election.win()) await this.#startReplica();
+        this.#hasCompeted = true;
 
         if (this.#replica) return this.#tend(this.#replica);
         if (!this.#isReady) {
-            const why =
-                election.whyNot ||
-                "another worker runs the replica. See that worker's log for details";
+            const why = election.whyNot || "another worker runs the replica";
             this.#waitsFor = `it is waiting for its replica, because ${why}`;
             const isAboutToWin = isEligible && siblings.all.some((other) => other.isReplica);
             this.#isReady = !isAboutToWin && election.isOtherReady(!isEligible);

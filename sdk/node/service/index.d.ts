@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /// <reference types="node" />
-import { Client, Leadership, MeshError } from "../index.js";
+import { Client, Health, Leadership, MeshError } from "../index.js";
 
 /* ---- defining a service ---- */
 
@@ -503,6 +503,9 @@ export interface OpenOptions {
     /** If true, this replica runs no timers or tasks. Set it at every replica, because any replica
      * may become the leader. The default is `$ZMQNET_PAUSED`. */
     paused?: boolean;
+    /** If false, `open` does not wait until the service is ready. Calls then wait for the service
+     * within their timeout, and `health()` says what it lacks. */
+    wait?: boolean;
     /** The lowest level of log lines that the replica prints on standard error. The default is
      * "info". Use "warn" in tests. */
     logLevel?: "debug" | "info" | "warn" | "error";
@@ -587,6 +590,14 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods>
     /** The client through which this handle makes its calls. Use it for `backup()` and
      * `status()`. */
     readonly client: Client;
+    /**
+     * Get the health of the service: a verdict, the machines, and the problems. Any worker may call
+     * this method, also before the service is ready, and without a majority.
+     * @param options.timeout how many milliseconds to wait for a silent replica (default: 2000)
+     * @throws {MeshError} if the service is closed, or if its startup has failed after
+     * `wait: false`
+     */
+    health(options?: { timeout?: number }): Promise<Health>;
     /**
      * Run a job whenever this process runs the leading replica. The job's `signal` is aborted when
      * the leadership ends. The replica may learn that late, so fence the job's writes with `token`.

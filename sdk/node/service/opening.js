@@ -18,6 +18,7 @@ const OPTIONS = [
     "keyFile",
     "replica",
     "timeout",
+    "wait",
     "readyTimeout",
     "runTimeout",
     "listen",
@@ -157,6 +158,7 @@ export function settingsOf(hosted, given) {
         ...place,
         directory,
         isCandidate: place.name !== undefined && options.replica !== false,
+        waits: options.wait !== false,
         readyTimeout: options.readyTimeout,
         ofReplica: {
             listen: options.listen || variable("ZMQNET_LISTEN"),
@@ -189,6 +191,7 @@ export async function start(definitions, options) {
         get isReplica() {
             return host.isReplica;
         },
+        health: async (given) => host.health(program, checkOptions(given, ["timeout"]).timeout),
         whileLeading: (task) => host.whileLeading(program, task),
         close: () => host.close(),
         [ASYNC_DISPOSE]: () => host.close(),

@@ -20,7 +20,10 @@ export const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
 const REVIEW_MS = 1000; // while a migration or an import is pending, or the replica is joining
 const METRICS_MS = 1000;
 const BACKLOG_QUERY = '{"admin":"backlog"}';
-const NEEDS_OPERATOR = ["waiting", "mismatch", "diverged", "cannot_apply"];
+export const STARTING = "the service is starting";
+const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
+const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
+const PROBLEM_STARTING = 41; // ZMQNET_PROBLEM_STARTING
 const ROUTINE = ["bootstrapped", "recovered"];
 const STATELESS_ROLES = ["witness", "none"];
 const NO_HANDLER =
@@ -49,7 +52,7 @@ function transactionsOf(executor, recordsBytesMax) {
 
 export class RunningReplica {
     isReady = false; // it has been, and then stays so
-    waitsFor = "its replica is starting";
+    waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
     #services;
     #replica;
     #metricsAt;
@@ -79,9 +82,7 @@ export class RunningReplica {
             this.service(leadership.log).lead(leadership),
         );
         this.#replica.on("error", (error) => (this.#failure = error));
-        this.#replica.on("logEvent", ({ log, kind, fatal, text }) => {
-            const service = this.service(log);
-            if (service && NEEDS_OPERATOR.includes(kind)) service.alarm = text;
+        this.#replica.on("logEvent", ({ kind, fatal, text }) => {
             const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
             if (!fatal && !isQuiet) printError(text);
         });
@@ -90,6 +91,10 @@ export class RunningReplica {
 
     service(name) {
         return this.#services.find((service) => service.name === name);
+    }
+
+    health(options) {
+        return this.#replica.health(options);
     }
 
     get schemas() {
@@ -165,15 +170,14 @@ class RunningService {
     /* The latest; its signal says whether it has ended. */
     leadership;
     isReady = false; // it has been, and then stays so
-    waitsFor = "its replica is starting";
+    waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
     schema; // as last read
-    alarm; // the text of the last event that needs an operator
     scheduler; // undefined if the service is paused
     #hosted;
     #executor;
     #release;
     #replica;
-    #plan = {};
+    #plan = { waitsFor: STARTING };
     #isMember = false; // it keeps the state. A replica that joins does so only later
     #reviewed = {}; // the revision, and the time
     #backlog = []; // as last read
@@ -200,7 +204,7 @@ class RunningService {
     start(replica) {
         const { definition, caller, isPaused } = this.#hosted;
         this.#replica = replica;
-        replica.setProblem("the service is starting", this.name);
+        this.#reportProblem();
         if (isPaused)
             return printError(`${this.name}: timers and tasks are paused in this process`);
         const runner = new Runner(definition, caller, this.#executor.counters);
@@ -265,6 +269,7 @@ class RunningService {
     /* As RunningReplica.tend(). */
     async tend() {
         this.scheduler?.checkClock();
+        this.#reportProblem();
         if (!this.#isReviewDue()) return false;
         try {
             await this.#review();
@@ -289,12 +294,10 @@ class RunningService {
 
     async #review() {
         const [replica, { revision }] = [this.#replica, this.#executor];
-        const status = () => replica.status(undefined, { timeout: ASK_MS });
-        if (!this.isReady && !this.#plan.waitsFor)
-            this.waitsFor = this.alarm ?? whyNotReady(await status(), replica.peers());
         const schema = await this.#read(SCHEMA_QUERY);
         // After the read, so that the configuration is at least as new as the schema.
-        const { members } = (await status()).logs.find(({ name }) => name === this.name);
+        const { logs } = await replica.status(undefined, { timeout: ASK_MS });
+        const { members } = logs.find(({ name }) => name === this.name);
         const names = members
             .filter(({ role }) => !STATELESS_ROLES.includes(role))
             .map((m) => m.name);
@@ -306,10 +309,20 @@ class RunningService {
         this.schema = schema;
         this.#isMember = names.includes(replica.name);
         this.waitsFor = plan.waitsFor;
-        replica.setProblem((plan.problem ?? plan.waitsFor ?? "").replaceAll("\0", ""), this.name);
+        this.#reportProblem();
         if (this.isReady || plan.waitsFor) return;
         this.isReady = true;
         this.#executor.onDue(0);
+    }
+
+    /* A log has room for one problem of its program, so this chooses the most important one. */
+    #reportProblem() {
+        const [text, code] = [
+            [this.#plan.problem, PROBLEM_PROGRAM],
+            [this.#plan.waitsFor, PROBLEM_STARTING],
+            [this.#executor.quarantine?.problem, PROBLEM_QUERY_SUSPENDED],
+        ].find(([text]) => text) ?? [""];
+        this.#replica.setProblem(text.replaceAll("\0", ""), this.name, code);
     }
 
     /* At the leader: runs a step for another replica, or for this one. Steps run one at a time, so
@@ -333,19 +346,4 @@ class RunningService {
             await this.#append(failure);
         }
     }
-}
-
-function whyNotReady(status, { replicas }) {
-    if (!replicas.some(({ name }) => name === status.name))
-        return (
-            `${status.name} is not in the peers file, and runs only in case its removal ` +
-            "needs its vote. Stop it when `zmqnet wait --log` succeeds, or list it again"
-        );
-    const down = status.peers.filter(({ why }) => why).map(({ name, why }) => `${name} (${why})`);
-    if (down.length === 0)
-        return "its replica is catching up. To see the progress, run `zmqnet status`";
-    return (
-        `it cannot reach ${down.join(", ")}. ` +
-        "It needs a majority of the replicas, and all of them for its very first start"
-    );
 }

@@ -26,6 +26,12 @@ CALLS = {
     "error_name": "kind",
     "error_text": "MeshError",
     "cause_text": "why",
+    "health_get": "health",
+    "health_free": "Health",
+    "health_member": "Machine",
+    "health_problem": "Problem",
+    "verdict_name": "verdict",
+    "problem_name": "code",
     "outcome_name": "Outcome",
     "role_name": "Role",
     "right_name": "may",
@@ -198,7 +204,7 @@ def test_each_public_name_of_c_has_a_counterpart():
     assert [name for name in missing if not is_left_out(name)] == []
     for pattern in [*CALLS, *RENAMED, *sum(LEFT_OUT.values(), [])]:
         assert any(re.fullmatch(pattern, name) for name in calls + members), f"C has no {pattern}"
-    for vocabulary in "STATES", "RAFT_EVENTS", "OUTCOMES", "ROLES", "RIGHTS", "STEPS":
+    for vocabulary in "STATES", "RAFT_EVENTS", "OUTCOMES", "ROLES", "RIGHTS", "STEPS", "VERDICTS":
         assert {text for _, text in public.vocabulary(vocabulary).values()} <= declared
 
 

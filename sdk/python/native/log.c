@@ -449,10 +449,11 @@ static PyObject *snapshot(struct log *log, PyObject *unused)
 static PyObject *set_problem(struct log *log, PyObject *args)
 {
     const char *text;
-    if (!PyArg_ParseTuple(args, "O&", py_to_message, &text))
+    int code = ZMQNET_PROBLEM_PROGRAM;
+    if (!PyArg_ParseTuple(args, "O&|i", py_to_message, &text, &code))
         return NULL;
     if (log->raft)
-        zmqnet_raft_set_problem(log->raft, text);
+        zn_log_set_problem(log->raft, (enum zmqnet_problem_code)code, text);
     Py_RETURN_NONE;
 }
 

@@ -114,6 +114,7 @@ PyObject *py_receipt(const zmqnet_receipt *from);
 PyObject *py_event(const struct zmqnet_event *from);
 PyObject *py_log_event(const struct zmqnet_raft_event *from);
 PyObject *py_log_status(const struct zmqnet_raft_status *from);
+PyObject *py_health(const zmqnet_health *from);
 PyObject *py_status(const zmqnet_status *from);
 PyObject *py_timings(const struct zmqnet_raft_timings *from);
 PyObject *py_replica(const struct zmqnet_replica *from);

@@ -273,6 +273,21 @@ static PyObject *backup(struct py_node *self, PyObject *args)
     return Py_BuildValue("iNK", status, py_text(diag.text), (unsigned long long)index);
 }
 
+static PyObject *health(struct py_node *self, PyObject *args)
+{
+    zmqnet_node *node = self->node;
+    zmqnet_health *report = NULL;
+    const char *log;
+    uint32_t timeout_ms;
+    int status;
+    if (!PyArg_ParseTuple(args, "O&I", py_to_name, &log, &timeout_ms) || !is_open(self))
+        return NULL;
+    PY_BLOCKING(status = zmqnet_health_get(node, log, timeout_ms, &report));
+    PyObject *fields = report ? py_health(report) : PyDict_New();
+    zmqnet_health_free(&report);
+    return Py_BuildValue("iN", status, fields);
+}
+
 static PyObject *timings(struct py_node *self, PyObject *args)
 {
     struct zmqnet_raft_timings found;
@@ -299,6 +314,7 @@ bool py_add_node(PyObject *module)
         PY_METHOD("update_peers", update_peers, METH_VARARGS),
         PY_METHOD("reload", reload, METH_VARARGS),
         PY_METHOD("backup", backup, METH_VARARGS),
+        PY_METHOD("health", health, METH_VARARGS),
         PY_METHOD("timings", timings, METH_VARARGS),
         {0},
     };

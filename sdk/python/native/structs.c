@@ -145,7 +145,7 @@ PyObject *py_key_owner(const struct zmqnet_key_owner *from)
 #define PUT_ERRNO PUT_NUMBER
 #define PUT_NAME(key, value) PUT(key, py_text(value))
 #define PUT_NAMES PUT_NAME
-#define PUT_MAP PUT_NAME
+#define PUT_LONG_TEXT PUT_NAME
 #define PUT_CHANGE(key, value) PUT_NAME(key, zmqnet_change_text(value))
 #define PUT_ROLE(key, value) PUT_NAME(key, zmqnet_role_name(value))
 #define PUT_MEMBERS(key, value) PUT_LIST(key, member, zmqnet_raft_status_member, from->members_n)
@@ -273,5 +273,42 @@ PyObject *py_status(const zmqnet_status *from)
     PUT_LIST("logs", py_log_status, zmqnet_status_log, from->logs_n);
     PUT("steps", steps);
     MEMBER(steps_age_us);
+    return fields;
+}
+
+/* ---- health ---- */
+
+static PyObject *health_member(const struct zmqnet_member *from)
+{
+    PyObject *fields = PyDict_New();
+    MEMBER(name);
+    PUT("role", py_text(zmqnet_role_name(from->role)));
+    MEMBER(is_up);
+    MEMBER(is_ready);
+    MEMBER(is_leader);
+    return fields;
+}
+
+static PyObject *problem(const struct zmqnet_problem *from)
+{
+    PyObject *fields = PyDict_New();
+    PUT("code", py_text(zmqnet_problem_name(from->code)));
+    MEMBER(machine);
+    MEMBER(log);
+    MEMBER(needs_person);
+    MEMBER(text);
+    MEMBER(remedy);
+    return fields;
+}
+
+PyObject *py_health(const zmqnet_health *from)
+{
+    PyObject *fields = PyDict_New();
+    PUT("verdict", py_text(zmqnet_verdict_name(from->verdict)));
+    MEMBER(summary);
+    MEMBER(needs_person);
+    PUT("may_fail", VALUE(from->may_fail_n));
+    PUT_LIST("members", health_member, zmqnet_health_member, from->members_n);
+    PUT_LIST("problems", problem, zmqnet_health_problem, from->problems_n);
     return fields;
 }

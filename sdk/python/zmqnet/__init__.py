@@ -34,6 +34,7 @@ except ImportError as error:
         "start Python elsewhere, or run `make`"
     ) from None
 from ._inbox import Message
+from .health import Health, Machine, Problem
 from .log import Log
 from .node import Client, Node
 from .peers import KeyOwner, Peer, Peers, init_keys, new_key, shard_of
@@ -130,6 +131,7 @@ __all__ = [
     "Entry",
     "Error",
     "Failed",
+    "Health",
     "Heard",
     "Index",
     "KeyOwner",
@@ -137,6 +139,7 @@ __all__ = [
     "Log",
     "LogEvent",
     "LogStatus",
+    "Machine",
     "Member",
     "Message",
     "Method",
@@ -148,6 +151,7 @@ __all__ = [
     "PeerEvent",
     "PeerStatus",
     "Peers",
+    "Problem",
     "Query",
     "QueryMethod",
     "Range",

@@ -63,7 +63,7 @@ READ_GRACE_SECONDS = 0.05  # for the library to say why a read has timed out
 CLOSED = "the call was never sent, because the client or replica was closed while it was queued"
 NO_TURN = (
     "the call was never sent, because the calls queued before it were not answered in time. Make "
-    "fewer calls at a time, or raise `timeout`. To check the replicas, run `zmqnet status`"
+    "fewer calls at a time, or raise `timeout`. To check the replicas, call health()"
 )
 READ_EXPIRED = (
     "the read timed out, because a callback of the log has not returned. Look for a slow or "

@@ -9,7 +9,7 @@ import typing
 from . import _native as lib
 from .results import Error, Receipt, cause_text
 
-SEE_STATUS = "To see the state of each replica, run `zmqnet status`"
+SEE_STATUS = "health() reports the cause"
 KEY_ADVICE = "Check that this process uses the right key file, and the replicas' peers file"
 ADVICE = {
     **{cause_text(cause): KEY_ADVICE for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT)},
@@ -70,7 +70,7 @@ def mistake_text(status: int, facts: Facts) -> str:
         name = facts.own_name if target is None or target in replicas else target
         return f'the peers file lists no replica "{name}". Its replicas are {", ".join(replicas)}'
     if status == lib.ENOLOG and facts.is_service:
-        return f"the replicas do not run {log_title(facts)}. To list services, run `zmqnet status`"
+        return f"the replicas do not run {log_title(facts)}. Check its name and the peers file"
     if status == lib.ENOLOG:
         return (
             f"{log_title(facts)} was not found, or does not accept this {facts.noun}. If there are "

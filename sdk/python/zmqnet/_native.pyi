@@ -72,6 +72,9 @@ LEVEL_ERROR: int
 LEVEL_INFO: int
 MESSAGE_MAX: int
 NO_SNAPSHOT: int
+PROBLEM_PROGRAM: int
+PROBLEM_QUERY_SUSPENDED: int
+PROBLEM_STARTING: int
 QUEUE_MESSAGES: int
 QUEUE_RESULTS: int
 QUORUM_ALL: int
@@ -199,6 +202,7 @@ class Node:
         self, log: Name, path: Name, timeout_ms: int, is_wanted: Callable[[], bool], /
     ) -> tuple[int, str, int]:
         """Returns the status, the text of a failure, and the index."""
+    def health(self, log: Name, timeout_ms: int, /) -> tuple[int, Fields]: ...
     def timings(self, log: str, /) -> tuple[int, Fields]: ...
 
 def broadcast(
@@ -234,7 +238,7 @@ class Raft:
     def answer(self, token: int, code: int, reply: bytes, /) -> int: ...
     def status(self) -> Fields: ...
     def snapshot(self) -> None: ...
-    def set_problem(self, text: bytes, /) -> None: ...
+    def set_problem(self, text: bytes, code: int = ..., /) -> None: ...
     def transfer_leadership(self) -> None: ...
 
 @final

@@ -14,10 +14,11 @@ import weakref
 
 from . import _native as lib
 from . import _threads as threads
-from ._calls import Call, CallOptions, Calls, Kind
+from ._calls import Call, CallOptions, Calls, Kind, outcome_of
 from ._explain import Facts, explain
 from ._handle import Handle
-from ._threads import Thread, locked
+from ._threads import Mailbox, Thread, locked
+from .health import Health, read_health
 from .peers import Peers
 from .results import (
     Body,
@@ -341,6 +342,38 @@ class Node:
         return self._calls.future(self._backup(path, log, timeout))
 
     # ---- operation ----
+
+    def health(self, *, log: str | None = None, timeout: float | None = None) -> Health:
+        """Ask the replicas for their status, and return the Health of the installation.
+
+        The call needs neither a leader nor a majority. A replica that does not answer is a problem
+        in the report, and not an exception. Each call makes its own connections, so do not call
+        this method more than about once a second.
+
+        log      The only log to examine. By default, all logs are examined.
+        timeout  How many seconds to wait for a replica that does not answer (default: 2).
+
+        Raises Error if this node is closed."""
+        timeout_ms, outcomes = to_ms(timeout), Mailbox()
+        if why := threads.why_not_wait():
+            raise failure(lib.EDEADLK, why)
+        # Not by _block(), which would take a client away from the event loop that drives it.
+        with locked():
+            self._handle.check()
+            ask = functools.partial(self._handle.node.health, log, timeout_ms)
+            self._handle.spawn(lambda: outcomes.put(outcome_of(ask)))
+        outcome, exception = outcomes.get()
+        if exception:
+            raise exception
+        check(outcome[0])
+        return read_health(outcome[1])
+
+    def health_async(
+        self, *, log: str | None = None, timeout: float | None = None
+    ) -> asyncio.Future[Health]:
+        """The asyncio version of health()."""
+        ask = functools.partial(self.health, log=log, timeout=timeout)
+        return asyncio.get_running_loop().run_in_executor(None, ask)
 
     def status(self, name: str | None = None, *, timeout: float | None = None) -> Status:
         """Return this node's Status. A client may pass `name` to get a replica's Status instead.

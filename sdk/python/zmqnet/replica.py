@@ -406,8 +406,9 @@ class Replica(Node):
     def set_problem(self, text: str, log: str | None = None) -> None:
         """Report a problem that an operator must solve.
 
-        While the problem is set, `zmqnet status` shows it and fails, and `zmqnet wait --log` does
-        not succeed. The replica continues to serve. An empty text or a restart clears the problem.
+        While the problem is set, health() and `zmqnet status` list it with the code "program", and
+        `zmqnet wait --log` does not succeed. The replica continues to serve. An empty text or a
+        restart clears the problem.
 
         Callbacks may call this method. Raises Error if the replica is not running."""
         with locked():

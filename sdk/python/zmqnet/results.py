@@ -9,6 +9,7 @@ import os
 import typing
 
 from . import _native as lib
+from .health import Health
 from ._native import cause_text as cause_text
 
 Body = typing.Union[str, bytes, bytearray, memoryview]
@@ -98,8 +99,11 @@ class Error(Exception):
     """The base class of the exceptions that a failed call raises.
 
     status   The library's negative error code, or 0 if there is none. See also `name`.
-    receipt  The Receipt or Result of the call, or None if the call ended without one."""
+    receipt  The Receipt or Result of the call, or None if the call ended without one.
+    health   If a service was not ready in time, the last Health that explains why. Otherwise None.
+    """
 
+    health: Health | None = None
     _is_generic = False  # made from a code alone, so explain() may replace the message
 
     def __init__(self, text: str, status: int = 0, receipt: Receipt | Result | None = None):

@@ -114,7 +114,7 @@ def test_a_wrong_peers_file_in_the_environment_is_refused(mesh, language):
 
 def test_open_says_what_it_waits_for(start):
     client = start(peers="peers.json", ready_timeout=0.1)
-    refused(client, "Shop is not ready: this process is only a client of .*peers.json")
+    refused(client, "Shop is not ready: .*this process is only a client of .*peers.json")
     alpha = start(name="alpha", data_dir="alpha")
     said(alpha, "Shop is not ready: .*bravo.*charlie")
     assert not alpha.has_reply()

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """The service, and not only the caller, limits how long a command or query may run."""
 
+import concurrent.futures
 import pathlib
 import signal
+import threading
 
 import pytest
 
@@ -98,6 +100,23 @@ def test_a_query_that_was_interrupted_twice_is_not_run_again(driver):
     assert driver.query(op.size("jobs")) == 0
     driver.command(op.set("jobs", 1, {"n": 1}))
     wait_until(lambda: not failure_of(driver.query, endless), 60, "the end of the quarantine")
+
+
+@pytest.mark.limit(180)
+def test_a_query_that_is_not_run_again_is_a_health_problem(mesh, language):
+    _, client = three(mesh, language, LIMIT)
+    is_seen = threading.Event()
+
+    def keep_asking():
+        """A quarantine ends by itself, on a busy machine perhaps before it is seen."""
+        wait_until(lambda: failure_of(client.query, SPIN) and is_seen.is_set(), 90, "the report")
+
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        asking = thread.submit(keep_asking)
+        mesh.reports("query_suspended", remedy="the query query was interrupted twice")
+        is_seen.set()
+        asking.result()
+    wait_until(lambda: mesh.health()["verdict"] == "healthy", 60, "the end of the quarantine")
 
 
 @pytest.mark.limit(180)

@@ -159,19 +159,32 @@ class Quarantine:
     def __init__(self, limit_seconds: float) -> None:
         self.seconds = QUARANTINE_FACTOR * limit_seconds
         self._until: dict[bytes, float] = {}  # by the digest of the body
+        self._latest = ("", 0.0)  # the name of the last query to enter, and when it leaves
 
     def __contains__(self, body: bytes) -> bool:
         if not self._until:
             return False
         return time.monotonic() < self._until.get(hashlib.sha256(body).digest(), 0)
 
-    def record(self, body: bytes, was_interrupted: bool) -> None:
+    def problem(self) -> str:
+        """For the health report. Returns "" if no query is in quarantine. Any thread."""
+        name, until = self._latest
+        if time.monotonic() >= until:
+            return ""
+        return (
+            f"the query {name} was interrupted twice in a row, and is suspended for these "
+            f"arguments for {self.seconds:g} s. Correct the query, or raise `run_timeout`"
+        )
+
+    def record(self, name: str, body: bytes, was_interrupted: bool) -> None:
         if not self._until and not was_interrupted:
             return
         digest = hashlib.sha256(body).digest()
         is_repeat = self._until.pop(digest, None) is not None
         if was_interrupted:
             self._until[digest] = time.monotonic() + self.seconds if is_repeat else 0
+        if was_interrupted and is_repeat:
+            self._latest = (name, self._until[digest])
         if len(self._until) > QUARANTINE_QUERIES_MAX:
             del self._until[next(iter(self._until))]
 

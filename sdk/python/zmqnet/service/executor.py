@@ -85,7 +85,7 @@ class Executor:
         self._context = context
         self._watchdog = watchdog
         self._limit_seconds = watchdog.limit_seconds if watchdog else math.inf
-        self._quarantine = Quarantine(self._limit_seconds)
+        self.quarantine = Quarantine(self._limit_seconds)
         self._catalog: Catalog | None = None
         self._why_not_yet = f"{definition.name} is starting"
 
@@ -117,11 +117,11 @@ class Executor:
             return 0, store.get(layout.SCHEMA) or b"null"
         if is_call(message, QUERY_MEMBERS):
             name, since = message["call"], time.monotonic()
-            if body in self._quarantine:
-                reply = FAILED, QUARANTINED.format(name, self._quarantine.seconds).encode()
+            if body in self.quarantine:
+                reply = FAILED, QUARANTINED.format(name, self.quarantine.seconds).encode()
             else:
                 reply, was_interrupted = self._limited(math.inf, self._query, message, store, None)
-                self._quarantine.record(body, was_interrupted)
+                self.quarantine.record(name, body, was_interrupted)
             return self._count("query", name, since, reply)
         if not admin.is_request(message):
             return malformed(body)

@@ -18,8 +18,9 @@ from .._answers import logger
 from .._calls import schedule
 from .._explain import Facts, explain
 from .._threads import Mailbox, Thread
+from ..health import Health
 from ..node import Client, to_ms
-from ..results import Error, NoLeader, Refused, ReplyLost, Result, Unknown
+from ..results import Error, Refused, ReplyLost, Result, Unknown
 from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS, Watch
 from . import process
 from .definition import Definition, Signature
@@ -115,7 +116,7 @@ class Call:
             raise Error(text, lib.ESTATE)
         self.seconds_left = self.deadline - time.monotonic() - OPENING_POLL_SECONDS
         if self.seconds_left < PAUSE_SECONDS:
-            raise NoLeader(f"{host.name} is not ready: {host.waits_for}", lib.ENOLEADER)
+            raise host.not_ready()
         return True
 
     def value_of(self, result: Result) -> typing.Any:
@@ -240,13 +241,15 @@ class Handle(typing.Generic[S]):
 
     def _is_ready(self, since: float) -> bool:
         host, limit = self._host, self._ready_timeout
+        if not host.settings.waits:
+            return True
         host.is_awaited = True
         if host.failure:
             raise host.failure
         if host.is_closed:
             raise Error(f"{host.name} is closed", lib.ECLOSED)
         if not host.is_ready and limit is not None and time.monotonic() - since > limit:
-            raise Error(f"{host.name} is not ready: {host.waits_for}", lib.ENOLEADER)
+            raise host.not_ready()
         return host.is_ready
 
 
@@ -298,6 +301,14 @@ class Service(Handle[S]):
         fail in the same ways as call(). After that, the watch retries through any outage. It ends
         when the watch or the service is closed."""
         return ServiceWatch(self.client, self._query(query, args, kwargs))
+
+    def health(self, *, timeout: float | None = None) -> Health:
+        """Return the Health of the service: a verdict, the machines, and the problems.
+
+        Any worker may call this method, also before the service is ready, and without a majority.
+        See Client.health() for `timeout`. Raises Error if the service is closed. After
+        open(wait=False), it also raises the Error with which the startup has failed."""
+        return self._host.health(self._hosted, timeout)
 
     def while_leading(self, job: typing.Callable[[Leadership], object]) -> None:
         """Run `job` in a dedicated thread whenever this replica is the leader.
@@ -392,6 +403,10 @@ class AsyncService(Handle[S]):
     ) -> AsyncServiceWatch[R]:
         """Like Service.watch(), but for `async for`. It needs no thread."""
         return AsyncServiceWatch(self.client, self._query(query, args, kwargs))
+
+    async def health(self, *, timeout: float | None = None) -> Health:
+        """The asyncio version of Service.health()."""
+        return await asyncio.to_thread(self._host.health, self._hosted, timeout)
 
     def while_leading(self, job: typing.Callable[[Leadership], typing.Awaitable[object]]) -> None:
         """Like Service.while_leading(), but `job` runs as an asyncio task in the running event

@@ -23,13 +23,15 @@ from .. import _threads, node
 from .._answers import logger
 from .._explain import Facts, explain
 from .._threads import Mailbox, Thread, locked
+from ..health import Health
 from ..peers import Peers
-from ..results import Error
+from ..results import Error, NoLeader
+from ..watch import OUTAGES
 from . import deploy, process
 from .election import SEVERAL, Election, check_directory, services_in
 from .executor import SCHEMA_QUERY, capture_context
 from .methods import Code
-from .replica import ASK_SECONDS, Hosted, RunningReplica, Settings
+from .replica import ASK_SECONDS, STARTING, Hosted, RunningReplica, Settings
 from .schema import Misfit
 
 POLL_SECONDS = 0.1
@@ -38,6 +40,9 @@ RETRY_SECONDS = 2.0  # after a failure
 FORKED_SECONDS = 0.5  # a child that exits or calls exec() sooner is not a worker
 FIRST_REPORT_SECONDS = 2.0  # of what open() waits for
 REPORT_SECONDS = 5.0
+HEALTH_SECONDS = 1.0  # between two health reports during that wait
+START_SECONDS = 2.0  # for which health() waits until this process has started its replica
+REMEDIES_MAX = 3  # in one log line
 
 hosts: set[Host] = set()  # the open ones
 
@@ -52,11 +57,12 @@ class Host:
         self.is_closed = False
         self.is_awaited = False  # somebody waits for it, and will see `failure`
         self.failure: Exception | None = None
-        self.waits_for = "its replica is starting"
+        self.waits_for = STARTING  # what only this process knows about the wait
         if not settings.is_candidate:
-            self.waits_for = (
-                f"this process is only a client of {settings.peers}, and no replica has answered"
-            )
+            self.waits_for = f"this process is only a client of {settings.peers}"
+        self._has_competed = False  # it has started the replica, or has found that it must not
+        self._health: Health | None = None  # the last report during the wait
+        self._health_at = time.monotonic() + HEALTH_SECONDS
         self.running: RunningReplica | None = None
         self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
         self._context = capture_context()
@@ -160,6 +166,33 @@ class Host:
             service.client.close()
         hosts.discard(self)
 
+    def health(self, service: Hosted | None, timeout: float | None) -> Health:
+        """Of one service, or of all. The replica is asked if it runs here, because only the replica
+        can report on itself after it was removed from the peers file."""
+        self.notice_fork()
+        # Right after open(wait=False), a report would call for a person to start the replica.
+        until = time.monotonic() + (timeout or START_SECONDS)
+        while self._election and not self._has_competed and time.monotonic() < until:
+            with contextlib.suppress(queue.Empty):
+                Mailbox().get(OPENING_POLL_SECONDS)
+        if self.failure:
+            raise self.failure
+        log = service.program if service else None
+        if running := self.running:
+            with contextlib.suppress(Error):  # it is just stopping
+                return running.replica.health(log=log, timeout=timeout)
+        return self.services[0].client.health(log=log, timeout=timeout)
+
+    def not_ready(self) -> NoLeader:
+        """The error for a wait that has lasted too long. Its message has no remedy, because the
+        users of a product may see it."""
+        health, text = self._health, self.waits_for
+        if health and health.verdict != "healthy":
+            text = health.summary if text == STARTING else f"{health.summary} ({text})"
+        error = NoLeader(f"{self.name} is not ready: {text}", lib.ENOLEADER)
+        error.health = health
+        return error
+
     def why_no_replica(self) -> str:
         election = self._election
         return election.why_not if election else ""
@@ -232,10 +265,23 @@ class Host:
             has_progressed = self._take_part(self._election)
         elif not self.is_ready:
             self._ask_service()
-        if not self.is_ready and time.monotonic() > self._report_at:
-            logger.warning("%s is not ready: %s", self.name, self.waits_for)
-            self._report_at = time.monotonic() + REPORT_SECONDS
+        if not self.is_ready:
+            self._explain_wait(has_progressed)
         return has_progressed
+
+    def _explain_wait(self, has_progressed: bool) -> None:
+        if has_progressed:  # a report would be out of date, and would delay the next step
+            self._health = None
+        elif time.monotonic() > self._health_at:
+            only = self.services[0] if len(self.services) == 1 else None
+            with contextlib.suppress(Error):
+                self._health = self.health(only, ASK_SECONDS)
+            self._health_at = time.monotonic() + HEALTH_SECONDS
+        if time.monotonic() > self._report_at:
+            problems = self._health.problems[:REMEDIES_MAX] if self._health else []
+            remedies = "".join(f" [{problem.code}] {problem.remedy}" for problem in problems)
+            logger.warning("%s%s", self.not_ready(), remedies)
+            self._report_at = time.monotonic() + REPORT_SECONDS
 
     def _follow_peers(self) -> None:
         """`zmqnet reload` reaches only replicas."""
@@ -257,7 +303,8 @@ class Host:
                 self.is_ready = all(result.reply != b"null" for result in results)
             except Error as error:
                 explain(error, Facts("query", target=" or ".join(self._programs), is_service=True))
-                self.waits_for = f"this process is only a client of {settings.peers}: {error}"
+                detail = "" if error.status in OUTAGES else f": {error}"
+                self.waits_for = f"this process is only a client of {settings.peers}{detail}"
 
     def _siblings(self) -> list[Host]:
         """The handles of this process that compete for the same replica."""
@@ -287,14 +334,12 @@ class Host:
                     election.make_peers(needs_port=True)
                     self._follow_peers()
                 self.running = self._start()
+        self._has_competed = True
 
         if self.running:
             return self._tend(self.running, election)
         if not self.is_ready:
-            why = (
-                election.why_not
-                or "another worker runs the replica. See that worker's log for details"
-            )
+            why = election.why_not or "another worker runs the replica"
             self.waits_for = f"it is waiting for its replica, because {why}"
             is_about_to_win = is_eligible and any(
                 s.running and self._supersedes(s) for s in siblings

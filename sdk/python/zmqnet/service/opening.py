@@ -58,6 +58,7 @@ def open(
     key_file: Path | None = None,
     replica: bool = True,
     timeout: float = TIMEOUT_SECONDS,
+    wait: bool = True,
     ready_timeout: float | None = None,
     run_timeout: float | None = None,
     program: str | None = None,
@@ -91,6 +92,8 @@ def open(
                        `python -m zmqnet serve` runs. With `data_dir`, it needs neither a peers file
                        nor a key.
     timeout            How many seconds a call may take, including its retries. The maximum is 300.
+    wait               If False, open(), `with` and `await` return at once. Calls then wait for the
+                       service within their `timeout`, and Service.health() says what it lacks.
     ready_timeout      How many seconds to wait for the service to become ready. By default there is
                        no limit.
     run_timeout        How many seconds a command or query may run at this replica, whatever its
@@ -143,7 +146,7 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     definitions = [Definition(cls) for cls in services]
     options = DEFAULTS | options
     to_ms(options["timeout"])
-    check_flags(replica=options["replica"])
+    check_flags(replica=options["replica"], wait=options["wait"])
     limit = options["ready_timeout"]
     if limit is not None and not (isinstance(limit, (int, float)) and limit >= 0):
         raise ValueError(f"`ready_timeout` must be a number of seconds or None, not {limit!r}")
@@ -162,6 +165,7 @@ def open_all(*services: type, **options: typing.Any) -> Services:
             lib.ECONFIG,
         )
     settings.is_dedicated = is_dedicated
+    settings.waits = options["wait"] or is_dedicated
     settings.is_candidate &= is_dedicated or not process.is_in_pool()
     host = Host(hosted, settings)
     for service in hosted:
@@ -244,7 +248,7 @@ class Unopened:
         )
 
     using = while_leading = close = _ignore
-    call = watch = __enter__ = __exit__ = __aenter__ = __aexit__ = __await__ = _refuse
+    call = watch = health = __enter__ = __exit__ = __aenter__ = __aexit__ = __await__ = _refuse
     aio, client = property(_ignore), property(_refuse)
 
 

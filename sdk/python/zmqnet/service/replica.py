@@ -21,12 +21,12 @@ from .. import _native as lib
 from .._answers import logger
 from .._handle import Handle
 from .._inbox import Message
-from .._threads import Mailbox
+from .._threads import Mailbox, locked
 from ..log import Log
 from ..node import Client
 from ..replica import Replica
 from ..results import Error, NeverSent, Refused
-from ..status import LogEvent, Status
+from ..status import LogEvent
 from . import deploy, metrics
 from .deadline import Watchdog
 from .catalog import parse_schema
@@ -48,6 +48,7 @@ METRICS_SECONDS = 1.0
 RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the local replica
 RESTART_POLL_SECONDS = 0.05
 BACKLOG_QUERY = b'{"admin":"backlog"}'
+STARTING = "the service is starting"
 STATELESS_ROLES = ("witness", "none")
 
 
@@ -67,6 +68,7 @@ class Settings:
     # All calls go through that socket, and the replica there supplies the peers file. `peers` is
     # then the directory, and is used only in messages.
     asks_for_peers: bool
+    waits: bool = True  # open() waits until the services are ready
 
     def connect(self, log: str | None = None) -> Client:
         """With `asks_for_peers`, raises NeverSent if the replica does not start in time."""
@@ -148,14 +150,14 @@ class ServiceLog(Log):
 
     _state: Executor
     _check_state = staticmethod(lambda state: None)
-    last_alarm: LogEvent | None = None  # the last event that needs an operator
+    fatal_event: LogEvent | None = None
 
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         super()._open(handle, self._hear)
 
     def _hear(self, event: LogEvent) -> None:
-        if event.fatal or event.kind in ("waiting", "mismatch", "diverged", "cannot_apply"):
-            self.last_alarm = event
+        if event.fatal:
+            self.fatal_event = event
 
     def _callbacks(self) -> dict[str, object]:
         return {
@@ -168,7 +170,7 @@ class ServiceLog(Log):
     def _mark_used(self) -> None:
         """Runs just before the node starts. So `zmqnet wait --log` cannot succeed too early."""
         super()._mark_used()
-        self._raft.set_problem(b"the service is starting")
+        self._raft.set_problem(STARTING.encode(), lib.PROBLEM_STARTING)
         self._handle.http.set_ready(False)
 
     def _execute(
@@ -198,7 +200,7 @@ class RunningReplica:
         self._context = context
         self._has_started_work = False
         self.is_ready = False  # it has been, and then stays so
-        self.waits_for = "its replica is starting"
+        self.waits_for = ""  # a step of the deploy. The health report has all other reasons
         self.services: dict[str, RunningService] = {}
         self._metrics_at = 0.0 if settings.options["http"] else math.inf
         names = [one.program for one in hosted]
@@ -267,7 +269,7 @@ class RunningReplica:
         for name, service in waiting.items():
             if service.schema or all(name in member.get("services", ()) for member in members):
                 prefix = f"{name}: " if len(self.services) > 1 else ""
-                self.waits_for = prefix + service.waits_for
+                self.waits_for = prefix + (service.waits_for or STARTING)
                 return
         for name in waiting:
             logger.warning("%s will take calls when all replicas run a release that opens it", name)
@@ -297,13 +299,13 @@ class RunningService:
     ) -> None:
         self.leadership: Leadership | None = None
         self.is_ready = False  # it has been, and then stays so
-        self.waits_for = "its replica is starting"
+        self.waits_for = ""  # a step of the deploy. The health report has all other reasons
         self.schema: Json = None  # as last read
         self.scheduler: Scheduler | None = None
         self._hosted = hosted
         self._name = hosted.program
         self._release = release
-        self._plan = deploy.Plan()
+        self._plan = deploy.Plan(waits_for=STARTING)
         self._is_member = False  # it keeps the state. A replica that joins does so only later
         self._reviewed: tuple[bytes | None, float] = (None, 0.0)  # the revision, and the time
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
@@ -328,9 +330,10 @@ class RunningService:
 
     def tend(self) -> bool:
         """As RunningReplica.tend()."""
-        if (event := self.log.last_alarm) and event.fatal:
+        if event := self.log.fatal_event:
             raise Error(event.text, lib.ECONFIG)
         has_progressed = self._is_review_due() and self._take_step()
+        self._report_problem()
         if self.is_ready and (leadership := self.leadership):
             started_n = self._started[1] if self._started[0] is leadership else 0
             for start in (jobs := list(self._hosted.leader_jobs))[started_n:]:
@@ -395,6 +398,7 @@ class RunningService:
         try:
             self._review()
             if self._plan.step:
+                self._report_problem()  # before a step that may take minutes
                 self.send_step(self._plan.step)
                 return True
         except Misfit as misfit:
@@ -418,8 +422,6 @@ class RunningService:
 
     def _review(self) -> None:
         replica, revision = self.replica, self._executor.revision
-        if not self.is_ready and not self._plan.waits_for:
-            self.waits_for = self._why_not_ready(replica.status(timeout=ASK_SECONDS))
         schema = self._read(SCHEMA_QUERY, parse_schema)
         # After the read, so that the configuration is at least as new as the schema.
         members = replica.status(timeout=ASK_SECONDS).logs[self._name].members.values()
@@ -435,25 +437,20 @@ class RunningService:
         if plan.lagging and not before.lagging:
             text = "%s: migration %d will run when %s also run a release that has it"
             logger.info(text, self._name, schema["version"] + 1, ", ".join(plan.lagging))
-        replica.set_problem(plan.problem or plan.waits_for, self._name)
         if not self.is_ready and not plan.waits_for:
             self.is_ready = True
             self._executor.on_due(0)
 
-    def _why_not_ready(self, status: Status) -> str:
-        if event := self.log.last_alarm:
-            return event.text
-        if self.replica.name not in self.replica.peers.replicas:
-            return (
-                f"{self.replica.name} is not in the peers file, and runs only in case its removal "
-                "needs its vote. Stop it when `zmqnet wait --log` succeeds, or list it again"
-            )
-        if down := [f"{peer.name} ({peer.why})" for peer in status.peers.values() if peer.why]:
-            return (
-                f"it cannot reach {', '.join(down)}. "
-                "It needs a majority of the replicas, and all of them for its very first start"
-            )
-        return "its replica is catching up. To see the progress, run `zmqnet status`"
+    def _report_problem(self) -> None:
+        """A log has room for one problem of its program, so this chooses the most important one."""
+        if self._plan.problem:
+            text, code = self._plan.problem, lib.PROBLEM_PROGRAM
+        elif self._plan.waits_for:
+            text, code = self._plan.waits_for, lib.PROBLEM_STARTING
+        else:
+            text, code = self._executor.quarantine.problem(), lib.PROBLEM_QUERY_SUSPENDED
+        with locked():
+            self.log._raft.set_problem(text.encode(), code)
 
     def run_step(self, step: Json) -> None:
         try:

@@ -198,6 +198,11 @@ const requests = {
         return String(reply);
     },
     backup: ({ path }) => handle.client.backup(path),
+    async health({ request: _, ...options }) {
+        const snakeCase = (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+        const health = await handle.health(translate(options));
+        return JSON.parse(JSON.stringify(health).replace(/"\w+":/g, snakeCase));
+    },
     is_replica: () => handle.isReplica,
     advance: ({ seconds }) => handle.advance(1000 * seconds),
     gate({ path }) {

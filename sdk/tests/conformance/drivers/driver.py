@@ -282,6 +282,10 @@ class Driver:
     def backup(self, path):
         return self.handle.client.backup(path)
 
+    def health(self, **options):
+        health = dataclasses.asdict(self.handle.health(**options))
+        return health | {"members": list(health["members"].values())}
+
     def is_replica(self):
         return self.handle.is_replica
 
