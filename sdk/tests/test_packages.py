@@ -740,7 +740,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[
         start_original(mesh.names[1:])
         wait_until(
             lambda: web.get("alpha", "/readyz").text
-            == "not ready: another replica has an unrelated log\n",
+            == "not ready: refuses calls because of an unrelated log\n",
             30,
             "the copy is not ready",
         )
@@ -811,14 +811,14 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
             for text in ("one", "when?", "two")
         ][1]
         wait_until(
-            lambda: web.get("charlie", "/readyz").text
-            == f"not ready: its state diverged at entry {index}\n",
+            lambda: web.get("charlie", "/readyz").text == f"not ready: diverged at entry {index}\n",
             20,
             "charlie is not ready",
         )
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 20, "the others are")
         assert f"\nzmqnet_log_diverged_index {index}\n" in web.get("charlie", "/metrics").text
         assert re.search(rf"charlie .* diverged at entry {index}\n", mesh.zmqnet("status").out)
+        mesh.reports("diverged", "charlie", f"zmqnet diff {index}..", needs_person=True)
         wait_until(
             lambda: mesh.procs["charlie"].err.matching(
                 f"has differed from the state of the majority since entry {index}. "

@@ -245,6 +245,7 @@ def test_a_replay_with_other_results_serves_nobody(language, remedy):
         entries = event.split()[-1]
         status = service.mesh.zmqnet("status")
         assert status.code == 3 and f"zmqnet diff --accept {entries}" in status.out, status
+        service.mesh.reports("replay_diverged", names[0], needs_person=True)
 
         if remedy == "accept":
             service.run("diff", "--accept", entries)

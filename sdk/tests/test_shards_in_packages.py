@@ -93,10 +93,9 @@ def test_the_page_draws_the_shards_that_need_attention():
             wait_until(lambda: marked("o") == list(range(8)), 20, "all is well")
             replicas["charlie"].kill()
             wait_until(lambda: marked("u") == lost, 20, "the shards of charlie are marked")
-            banner = page.run("return document.querySelector('#problem').innerText")
-            assert re.match(
-                f"kv: {len(lost)} of 8 shards (is|are) unavailable — charlie is", banner
-            )
+            banner = "return document.querySelector('#problem').innerText"
+            expected = f"Writes have stopped for {len(lost)} of the 8 parts of the data. charlie is"
+            wait_until(lambda: page.run(banner).startswith(expected), 20, "the consequence first")
             assert page.complaints() == []
 
 

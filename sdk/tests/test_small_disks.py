@@ -94,8 +94,9 @@ def test_full_disks_refuse_appends_and_still_let_shards_move_to_a_new_machine():
             )
 
         wait_until(is_refused, 60, "the state has filled the disks")
-        status = mesh.zmqnet("status")
-        assert status.code == 3 and "the disk is nearly full at" in status.out, status
+        assert mesh.zmqnet("status").code == 3
+        mesh.reports("no_space", needs_person=True)
+        mesh.reports("disk_full", needs_person=True)
         refused = mesh.zmqnet("send", "--ordered", "--shard-key", "a", "-", stdin=bytes(1 << 20))
         assert refused.code == 6 and "disks are full" in refused.err, refused
         assert mesh.log("alpha")["disk_bytes"] > 0.8 * shutil.disk_usage(mesh.dir / "alpha").used
@@ -135,12 +136,9 @@ def test_a_move_waits_for_space_and_can_be_taken_back():
             60,
             "delta has the shards that fit",
         )
-        status = mesh.zmqnet("status")
-        assert (
-            status.code == 3
-            and "the move is waiting for space" in status.out
-            and "do not fit on delta" in status.out
-        )
+        assert mesh.zmqnet("status").code == 3
+        problem = mesh.reports("change_blocked", remedy="the move is waiting for space")
+        assert "no room on delta" in problem["text"]
         assert "s" in mesh.log("alpha")["shard_map"].lower()
         assert not write(mesh, "-", 16_000, total_mib=8)
         assert shutil.disk_usage(mesh.dir / "delta").free > 0

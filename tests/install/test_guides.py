@@ -82,6 +82,12 @@ def test_the_guide_to_services_works(reader):
 
 
 @pytest.mark.limit(120)
+def test_the_guide_to_health_works(reader):
+    with reader:
+        reader.follow("guides/health.md")
+
+
+@pytest.mark.limit(120)
 @pytest.mark.parametrize("page", ["timers-and-tasks", "service-data"])
 def test_the_guides_to_work_and_data_of_a_service_work(reader, page):
     with reader:
@@ -218,9 +224,10 @@ def test_monitoring_names_metrics_that_exist(reader):
 
 def test_runbook_has_an_entry_for_each_alert():
     alerts = re.findall(r"- alert: (\w+)", (env.ROOT / "deploy/alerts.yml").read_text())
-    assert (
-        re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == alerts
-    )
+    assert re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == [
+        *alerts,
+        "Problem codes",
+    ]
 
 
 @pytest.mark.limit(120)

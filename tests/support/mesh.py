@@ -4,6 +4,7 @@
 import collections
 import json
 import pathlib
+import re
 import signal
 import tempfile
 
@@ -221,6 +222,33 @@ class Mesh:
         """Run a command on this mesh to completion."""
         kwargs.setdefault("cwd", self.dir)
         return zmqnet("-p", self.path, *args, **kwargs)
+
+    def health(self, *args):
+        """The health report of `zmqnet status`."""
+        return self.zmqnet("status", "--json", *args).json["health"]
+
+    def reports(self, code, machine=None, remedy="", needs_person=None, source=None):
+        """Wait until the health report has such a problem, and return the problem. `source` is a
+        function that gets the report in another way than health()."""
+        health = None
+
+        def find():
+            nonlocal health
+            health = (source or self.health)()
+            for problem in health["problems"]:
+                assert not re.search("zmqnet|`|replica|shard", problem["text"]), problem
+                if (
+                    problem["code"] == code
+                    and machine in (None, problem["machine"])
+                    and remedy.lower() in problem["remedy"].lower()
+                    and needs_person in (None, problem["needs_person"])
+                ):
+                    return problem
+
+        try:
+            return wait_until(find, 60, f"the health report has {code}")
+        except AssertionError as error:
+            raise AssertionError(f"{error}\nThe last report: {health}") from None
 
     def send(self, *args, via="bravo", **kwargs):
         return self.zmqnet("send", "-n", via, "--json", *args, **kwargs)

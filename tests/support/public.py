@@ -5,7 +5,7 @@ import pathlib
 import re
 
 INCLUDE = pathlib.Path(__file__).resolve().parents[2] / "include"
-HEADERS = ("zmqnet.h", "zmqnet_raft.h", "zmqnet_http.h")
+HEADERS = ("zmqnet.h", "zmqnet_raft.h", "zmqnet_health.h", "zmqnet_http.h")
 
 
 def _source():
@@ -44,7 +44,7 @@ def options():
 def vocabulary(name):
     """The X-macro list ZMQNET_<name>: "STATES" gives {"UP": (2, "up"), ...}."""
     rows = re.search(rf"#define ZMQNET_{name}\(X\)(.*)", _source())[1]
-    found = re.findall(r'X\((\w+),\s+(-?\d+),\s+"(.*?)"\)', re.sub(r'"\s+"', "", rows))
+    found = re.findall(r'X\((\w+),\s+(-?\d+),\s+"(.*?)"(?:,\s+\w+)?\)', re.sub(r'"\s+"', "", rows))
     assert len(found) == rows.count("X("), f"a row of ZMQNET_{name} was not understood"
     return {row: (int(value), text) for row, value, text in found}
 

@@ -132,6 +132,7 @@ def test_unrelated_logs_refuse_calls_until_the_operator_chooses_one(shards, choi
                 assert refused.code == 1 and "unrelated log" in refused.err, refused
         status = mesh.zmqnet("status")
         assert status.code != 0 and status.out.count("refuses calls") == 5, status
+        mesh.reports("conflict", needs_person=True)
         assert mesh.zmqnet("backup", *log, "either.backup").code == 1
         assert mesh.zmqnet("backup", *log, "-n", "alpha", "new.backup", seconds=60).code == 0
 
@@ -184,7 +185,8 @@ def test_a_copy_that_has_yielded_serves_again_only_when_the_other_log_is_gone(sh
         mesh.kill("alpha")
         mesh.run(*gone)
         says(mesh, "bravo", "has yielded to another log.* alpha does not respond")
-        assert mesh.zmqnet("status").out.count("has yielded to another log") == len(gone)
+        for name in gone:
+            mesh.reports("superseded", name, needs_person=True)
         with kv.Client(mesh) as client:
             holds_for(lambda: client.ask("get key0") == "not done", 2, "the old log is not served")
 

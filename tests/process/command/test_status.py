@@ -209,10 +209,8 @@ def test_a_replica_with_another_peers_file_is_named():
         done = mesh.zmqnet("status")
         assert done.code == 3, done
         assert re.search("^charlie +up +sees 3/4 .*its peers file differs", done.out, re.M), done
-        assert done.out.count("differs") == 1, done
-        assert done.out.endswith(
-            "\nfix first: the peers file of charlie, which does not list the same replicas as yours\n"
-        ), done
+        assert done.out.count("its peers file differs") == 1, done
+        mesh.reports("machines_differ", "charlie", needs_person=True)
         assert re.search(
             "^  charlie +up .* 0  its peers file differs$",
             mesh.zmqnet("status", "-n", "alpha").out,
@@ -274,7 +272,8 @@ def test_status_waits_for_none_that_is_dead():
     """A replica is `unknown` only if the command had to wait for it."""
     with Mesh(run=0) as mesh:
         done = mesh.zmqnet("status")
-        assert done.code == 4 and done.out.count("connection refused") == 3, done
+        rows = re.findall(r"^\w+ +down +connection refused", done.out, re.M)
+        assert done.code == 4 and len(rows) == 3, done
         assert len(re.findall(r"^\w+ +down ", done.out, re.M)) == 3, done
 
 

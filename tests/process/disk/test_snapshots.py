@@ -34,19 +34,19 @@ def test_failing_snapshots_show_their_cause_until_one_succeeds():
         log.wait_complete()
         (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         assert log.append("snapshot").code == 0
-        assert "Is a directory" in log.status_says("snapshots fail at alpha").out
+        log.reports("snapshots_fail", "alpha", "Is a directory")
         (log.dir / "alpha" / "raft/snapshot.new").rmdir()
         wait_until(
             lambda: log.procs["alpha"].err.matching("killed by signal 9.*OOM killer"),
             60,
             "the event",
         )
-        log.status_says("the snapshot process was killed by signal 9")
+        log.reports("snapshots_fail", "alpha", "the snapshot process was killed by signal 9")
         (log.dir / "alpha.oom").unlink()
         wait_until(
             lambda: log.procs["alpha"].err.matching("snapshots can be taken again"), 60, "a retry"
         )
-        assert has_snapshot(log) and "snapshots fail" not in log.zmqnet("status").out
+        assert has_snapshot(log) and "snapshots_fail" not in log.zmqnet("status").out
 
 
 ON_DISK = """
@@ -75,7 +75,7 @@ def test_a_failed_backup_of_a_state_on_disk_leaves_no_problem():
         assert log.append("one").code == 0
         assert "cannot be saved" in log.zmqnet("backup", log.dir / "copy").err
         wait_until(
-            lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the problem"
+            lambda: "snapshots_fail" not in log.zmqnet("status").out, 90, "the end of the problem"
         )
         before = set(log.dir.glob("alpha.log/raft/snapshot-*"))
         assert log.append("snapshot").code == 0

@@ -38,6 +38,7 @@ ROWS = {
     "`size` field of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "open channels of a node, excluding channel 0": "ZN_CHANNELS_MAX",
     "logs of a node": "ZN_RAFT_LOGS_MAX",
+    "problems in a health report": "ZN_HEALTH_PROBLEMS_MAX",
     "logs in a data directory, open or not": "ZN_DATADIR_LOGS_MAX",
     "replicas that store a log": "ZN_RAFT_MEMBERS_MAX",
     "size of an entry": "ZMQNET_ENTRY_MAX B",

@@ -82,11 +82,7 @@ def test_a_replica_catches_up_when_its_full_disk_has_space():
                 20,
                 "the leader refuses appends",
             )
-            wait_until(
-                lambda: "the disk is nearly full at bravo" in log.zmqnet("status").out,
-                20,
-                "status says why",
-            )
+            log.reports("disk_full", "bravo")
             log.begin("charlie")
         wait_until(
             lambda: bravo.err.matching("info +log.recovered .*the disk works again"),
@@ -108,8 +104,7 @@ def test_a_removed_data_dir_loses_no_entry(count):
         for name in log.names:
             shutil.rmtree(log.dir / name)
         for name in log.names:
-            advice = f"the data directory of {name} was removed.\n  Keep the replica running"
-            wait_until(lambda text=advice: text in log.zmqnet("status").out, 60, advice)
+            log.reports("disk_failed", name, "was removed. Keep the replica running")
             wait_until(lambda n=name: log.procs[n].err.matching("recreate it"), 20, "the remedy")
             assert not log.procs[name].err.matching(r"\brestart\b")
         for name in log.names:
@@ -133,7 +128,7 @@ def test_apply_stops_while_memory_holds_the_last_copy():
         assert log.append("one").code == 0 and log.append("grow").code != 0
         log.status_says("cannot apply entry")
         shutil.rmtree(log.dir / "alpha")
-        wait_until(lambda: "was removed" in log.zmqnet("status").out, 60, "the remedy")
+        log.reports("disk_failed", "alpha", "was removed")
         done = log.zmqnet("backup", "--survivors", "copy")
         assert done.code != 0 and "Keep the replica running" in done.err, done
         (log.dir / "alpha").mkdir(0o700)

@@ -104,9 +104,7 @@ def test_large_messages_arrive_when_large_packets_are_lost():
         assert all(
             "large packets are lost" in causes[name] for name in ("bravo", "charlie")
         ), causes
-        assert (
-            "from alpha to bravo: large packets are lost" in mesh.zmqnet("status", at="alpha").out
-        )
+        assert "from alpha to bravo loses large packets" in mesh.zmqnet("status", at="alpha").out
 
 
 @pytest.mark.limit(90)
@@ -131,7 +129,7 @@ def test_the_advice_about_the_mtu_lasts_as_long_as_its_cause():
             return len(probes) >= 2
 
         wait_until(second_probe, 40, "a probe is lost, and another one follows")
-        wait_until(lambda: "Lower the MTU" in mesh.zmqnet("status").out, 20, "the advice")
+        mesh.reports("large_packets_lost", remedy="Lower the MTU")
         assert not mesh.procs["alpha"].err.matching("peer.mtu_ok")
 
         mesh.lose_above("alpha", 1500)

@@ -97,10 +97,12 @@ def test_a_dead_replica_does_not_follow():
                 20,
                 "the leader is at the top",
             )
-            wait_until(lambda: text("#problem").startswith("No problem"), 20, "all is well")
+            wait_until(
+                lambda: text("#problem").startswith("Everything is working"), 20, "all is well"
+            )
             log.kill(dead)
             wait_until(
-                lambda: text("#problem").startswith(f"{dead} is down"),
+                lambda: re.match(f"Writes continue.* {dead} is down", text("#problem")),
                 20,
                 "the problem is at the top",
             )
@@ -111,17 +113,14 @@ def test_a_dead_replica_does_not_follow():
             )
             wait_until(lambda: text("#leader") == "no leader", 20, "the top says so")
             wait_until(
-                lambda: re.fullmatch(r"\w+ is down.* \(and 2 more\)", text("#problem")),
+                lambda: re.match(r"Writes have stopped.* \w+ is down", text("#problem")),
                 20,
-                "and names the cause",
+                "the consequence comes before its cause",
             )
-            failing = """const status = structuredClone(before.status);
-                         status.logs.push({...status.logs[0], name: "users", disk_error: "No space left on device"});
-                         draw(status);
-                         return byId("problem").textContent"""
-            assert page.run(failing).startswith(
-                "users: disk error: No space left on device"
-            ), "of any log, and first"
+            assert text("#verdict") == "unavailable"
+            assert re.search(
+                "needs a person.*Start or repair", text("[data-code=no_majority]"), re.S
+            )
             assert page.complaints() == []
 
 
@@ -136,7 +135,9 @@ def test_a_witness_misses_no_leader():
         assert "no leader in term" not in log.zmqnet("status", "-n", "charlie").out
         with Browser(f"http://localhost:{web.port['charlie']}/") as page:
             wait_until(
-                lambda: page.run("return byId('problem').textContent").startswith("No problem"),
+                lambda: page.run("return byId('problem').textContent").startswith(
+                    "Everything is working"
+                ),
                 20,
                 "all is well",
             )

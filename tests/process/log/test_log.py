@@ -267,10 +267,8 @@ def test_a_replica_is_ready_only_while_the_log_has_a_leader():
         assert "cannot yet tolerate the loss of a member: 0 of 3 replicas are ready" in wait_until(
             lambda: (done := waits("500ms")).code == 3 and done.err, 20, "both answer"
         )
-        advice = log.zmqnet("status").out
-        assert (
-            "Start every member with a data directory" in advice and "--data" not in advice
-        )  # only `serve` has it
+        advice = log.reports("not_set_up", remedy="Start every member with a data directory")
+        assert "--data" not in advice["remedy"]  # only `serve` has it
         log.begin("charlie")
         assert waits("20s").code == 0
         log.lose("charlie")
@@ -281,7 +279,7 @@ def test_a_replica_is_ready_only_while_the_log_has_a_leader():
         wait_until(
             lambda: "no leader" in web.get("alpha", "/readyz").text, 20, "alpha is not ready alone"
         )
-        assert "charlie is a voter and does not answer. Start it" in log.zmqnet("status").out
+        log.reports("machine_down", "charlie", "start charlie", needs_person=True)
 
 
 @pytest.mark.parametrize("old_copy", [False, True])
@@ -314,14 +312,9 @@ def test_status_explains_two_lost_data_dirs():
             log.end(name)
             (log.dir / name).rename(log.dir / f"{name}.volume")
         log.begin(*log.names[1:])
-        wait_until(
-            lambda: "2 of 3 replicas have lost entries or votes" in log.zmqnet("status").out,
-            20,
-            "status says why",
-        )
-        assert (
-            "zmqnet backup --survivors" in log.zmqnet("status").out
-        ), "and how to get the newest state"
+        problem = log.reports("majority_lost", remedy="bravo,charlie", needs_person=True)
+        assert "2 of 3 machines have lost data" in problem["text"]
+        assert "zmqnet backup --survivors" in problem["remedy"], "how to get the newest state"
         log.end("bravo")
         shutil.rmtree(log.dir / "bravo")
         (log.dir / "bravo.volume").rename(log.dir / "bravo")
@@ -406,6 +399,7 @@ def test_a_copy_for_staging_never_supersedes_its_original():
             log.adopt(name, log.spawn_zmqnet("serve", "-n", name, "--data", log.dir / name))
         wait_for_conflict(log, "alpha")
         wait_until(lambda: log.append("two", via="bravo").code == 0, 30, "the original serves")
+        log.reports("unrelated_data", needs_person=True)
 
 
 def test_the_entries_of_another_log_never_mix_in(tmp_path):

@@ -64,11 +64,7 @@ def test_whatever_blocks_a_configuration_change_is_named():
         leader = log.append("two").json["leader"]
         log.keep(*log.names)
         assert log.zmqnet("reload", "-n", leader, "--force").code == 0
-        wait_until(
-            lambda: "has a different peers file than the leader" in log.zmqnet("status").out,
-            10,
-            "status says why",
-        )
+        log.reports("change_blocked", remedy="has a different peers file than the leader")
         done = log.zmqnet("reload")
         assert "replicated log: delta must be running before it can join" in done.out, done
         log.start("delta")
@@ -243,11 +239,8 @@ def test_status_names_voters_outside_the_file():
             log.kill(name)
         log.keep("alpha", "bravo")
         log.begin("alpha", "bravo")
-        wait_until(
-            lambda: "still counted as voters: charlie,delta" in log.zmqnet("status").out,
-            20,
-            "status names them",
-        )
+        for name in "charlie", "delta":
+            log.reports("unlisted_voter_down", name, needs_person=True)
         wait_until(
             lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err,
             20,
@@ -343,8 +336,8 @@ def test_an_unlisted_member_is_named():
         log.kill("bravo")
         log.edit_peers(lambda file: (file["replicas"].pop(), file.pop("info", None)))
         assert log.zmqnet("reload").code == 0
-        done = log.zmqnet("status")
-        assert done.code == 3 and "alpha still accepts the key of bravo" in done.out, done
+        assert log.zmqnet("status").code == 3
+        log.reports("keys_differ", "alpha", "alpha still accepts the key of bravo")
 
 
 def test_only_an_operator_ends_an_alarm():

@@ -61,6 +61,7 @@ def test_status_names_who_cannot_apply():
         log.wait_complete()
         index = log.append("grow", via="alpha").json["index"]
         assert log.status_says(f"cannot apply entry {index}").code == 3
+        log.reports("cannot_apply", "charlie", f"entry {index}", needs_person=True)
         done = log.zmqnet("send", "--ordered", "-n", "charlie", "-t", "1s", "two")
         assert done.code != 0 and "cannot apply" in done.err, done
         log.run("charlie")
@@ -75,9 +76,7 @@ def test_an_upgrade_takes_effect_and_its_backup_restores():
         log.wait_complete()
         assert log.append("one").code == 0
         log.run("alpha", "bravo", version=2)
-        log.status_says(
-            "version 1 of tally is in effect. The next version requires an upgrade of charlie"
-        )
+        log.reports("upgrade_pending", "charlie", "Version 1 of tally is in effect")
         log.run("charlie", version=2)
         wait_until(
             lambda: "tally, version 2" in log.zmqnet("inspect", "charlie").out,

@@ -55,10 +55,12 @@ class Clocks(Tally):
         def named():
             out = self.zmqnet("status").out
             return " leads " in out and tuple(
-                name for name in self.names if f"the clock of {name} differs" in out
+                name for name in self.names if f"The clock of {name} differs" in out
             )
 
         wait_until(lambda: named() == names, 20, f"status names the clocks {names}")
+        for name in names:
+            self.reports("clock_skew", name, needs_person=True)
 
     def own_status(self, name):
         return self.zmqnet("status", "-n", name, "--json").json["logs"][0]
@@ -109,9 +111,8 @@ def test_the_time_stands_still_until_a_restore():
         log.set_year("alpha", RIGHT)
         log.run("alpha")
         assert log.stamp() == future_us
-        assert (
-            log.status_says("the log's clock has stopped, because it is 70 years ahead").code == 0
-        )
+        assert "70 years ahead" in log.reports("time_stopped", needs_person=True)["text"]
+        assert log.zmqnet("status").code == 3
         assert log.own_status("alpha")["time_ahead_s"] > 0
 
         assert log.zmqnet("backup", log.dir / "copy").code == 0

@@ -188,9 +188,9 @@ def test_a_full_store_refuses_growth_and_allows_deletions():
     with Records(RECORDS_BYTES_MAX=MIB) as mesh:
         mesh.begin()
         mesh.commit("fill a 7 100000")
-        assert "warning" not in mesh.zmqnet("status").out
+        assert "store_full" not in mesh.zmqnet("status").out
         mesh.commit("fill b 2 100000")
-        assert "warning: the record store is at 85% of its size limit" in mesh.zmqnet("status").out
+        assert "85% of its size limit" in mesh.reports("store_full", needs_person=True)["text"]
 
         response = mesh.append("fill c 2 100000")
         assert response.status == ENOSPACE and b"its limit is 1048576 bytes" in response.reply
@@ -264,8 +264,8 @@ def test_a_problem_of_the_program_fails_status_and_wait():
     with Records() as mesh:
         mesh.begin()
         mesh.commit("problem migration 3 has failed")
-        status = mesh.zmqnet("status")
-        assert status.code != 0 and "reports: migration 3 has failed" in status.out, status
+        assert mesh.zmqnet("status").code != 0
+        mesh.reports("program", remedy="reports: migration 3 has failed", needs_person=True)
         waited = mesh.zmqnet("wait", "--log", "-t", "2s")
         assert waited.code != 0 and "reports: migration 3 has failed" in waited.err, waited
         mesh.commit("problem")
@@ -366,7 +366,7 @@ def test_shards_share_the_limit_and_move_with_their_records():
             "all have applied",
         )
         assert "its limit is 1048576 bytes" in fill(3).err
-        assert "warning: the record store is at 85%" in mesh.zmqnet("status").out
+        assert "85%" in mesh.reports("store_full")["text"]
 
         mesh.list(*mesh.names[1:])
         mesh.run("delta")

@@ -130,13 +130,7 @@ def test_missing_entries_are_named():
         index = log.append("only here").json["index"]
         log.kill(last)
         log.begin(log.other(last))
-        wait_until(
-            lambda: re.search(
-                rf"entries \d+ to {index} were acknowledged", log.zmqnet("status").out
-            ),
-            30,
-            "status",
-        )
+        log.reports("latest_data_missing", remedy=f" to {index} were acknowledged")
         assert log.append("too early", "-t", "1s").code != 0
         log.begin(last)
         assert log.append("again").code == 0

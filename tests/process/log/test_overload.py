@@ -32,6 +32,7 @@ def test_a_leader_whose_apply_hangs_is_impaired():
         assert log.append("one", via=next(name for name in log.names if name != stuck)).code == 0
         done = log.status_says("stuck in `apply` for")
         assert done.code == 3 and re.search(f"{stuck} .*stuck in", done.out), done
+        log.reports("stuck", stuck, "`apply`")
         wait_until(lambda: leader_of(log) != stuck, 20, "another leader")
         for _ in range(6):
             done = log.append("more")
@@ -124,13 +125,11 @@ def test_entries_on_one_disk_are_reported():
         log.wait_complete()
         log.end("bravo")
         wait_until(lambda: log.append("one").code == 0, 30, "the witness stands in")
-        wait_until(
-            lambda: "on one disk only, at alpha" in log.zmqnet("status").out, 20, "status says so"
-        )
+        log.reports("one_copy", "alpha")
         wait_until(lambda: " log.one_disk " in log.procs["alpha"].err.text(), 20, "the record")
         log.begin("bravo")
         wait_until(lambda: log.zmqnet("status").code == 0, 30, "two disks")
-        assert "one disk" not in log.zmqnet("status").out
+        assert "one_copy" not in log.zmqnet("status").out
 
 
 def test_one_client_opens_thousands_of_appends():

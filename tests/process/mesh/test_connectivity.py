@@ -70,6 +70,8 @@ def test_one_way_partition_is_named_from_any_node():
         assert "largest fully connected group: 2/3, alpha, charlie\n" in seen.out, seen
         assert "fix first: alpha -> bravo (connection refused" in seen.out, seen
         assert "3/3 replicas answer\n" in seen.out, seen
+        mesh.reports("link_down", "alpha", f"127.0.0.1:{nowhere}")
+        mesh.reports("peers_file_differs", "alpha", needs_person=False)
         says = mesh.zmqnet("status", "--json").json
         assert says["broken_links"] == [
             {"from": "alpha", "to": "bravo", "cause": "connection refused"},

@@ -186,5 +186,8 @@ def test_reload_fails_unless_all_have_read_the_keys():
         done = mesh.zmqnet("reload", "-p", edited)
         assert done.code == 2 and "alpha loaded a peers file whose keys differ" in done.err, done
         done = mesh.zmqnet("status", "-p", edited)
-        assert done.code == 3 and "bravo uses different keys than this peers file" in done.out, done
+        assert done.code == 3, done
+        mesh.reports(
+            "keys_differ", "bravo", "uses different keys", source=lambda: mesh.health("-p", edited)
+        )
         assert mesh.zmqnet("status", "-n", "alpha", "-p", edited).code == 3

@@ -168,12 +168,7 @@ def test_a_majority_does_not_bootstrap_the_shards():
             "the reason",
         )
         assert mesh.on_disk("alpha") == set()
-        wait_until(
-            lambda: "16 of 16 shards are unavailable\n  no replica that answers has a shard yet"
-            in mesh.zmqnet("status").out,
-            20,
-            "the status says so",
-        )
+        mesh.reports("not_set_up", remedy="Start every replica", needs_person=True)
         mesh.run("charlie")
         mesh.settle()
 
@@ -299,9 +294,7 @@ def test_a_file_alone_deletes_nothing():
             "the old machines keep all shards",
         )
         assert read(mesh) == {"a"}
-        wait_until(
-            lambda: "yet to move" in mesh.zmqnet("status").out, 20, "the status shows the move"
-        )
+        assert "yet to move" in mesh.reports("changing", "")["text"]
         assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
 
 
@@ -311,6 +304,7 @@ def test_a_replica_with_an_empty_directory_gets_its_shards_again():
         mesh.kill("alpha")
         wait_until(lambda: mesh.log("bravo")["degraded"] == "0-15", 20, "all shards lack a member")
         wait_until(lambda: mesh.zmqnet("status").code == 3, 20, "the status calls for attention")
+        mesh.reports("shards_degraded", remedy="0-15")
         shutil.rmtree(mesh.dir / "alpha")
         mesh.run("alpha")
         wait_in_place(mesh)
@@ -450,9 +444,7 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
                 30,
                 "only those lack a leader",
             )
-        wait_until(
-            lambda: "without a leader: 0" in mesh.zmqnet("status").out, 30, "the status names them"
-        )
+        mesh.reports("shards_unavailable", remedy="without a leader: 0")
         partial = mesh.zmqnet("backup", "--all", "partial", seconds=120)
         assert partial.code == 3 and f"{4 - len(lost)} of 4 backups written" in partial.err, partial
         assert f"raft-{mesh.shard_name(0)}.backup: " in partial.err, partial
@@ -657,7 +649,7 @@ def test_the_status_of_idle_shards_follows_a_wrong_clock():
             )
             set_clock(seconds)
             wait_until(
-                lambda: ("the clock of bravo differs" in mesh.zmqnet("status").out)
+                lambda: ("The clock of bravo differs" in mesh.zmqnet("status").out)
                 == (seconds != 0),
                 30,
                 "the status follows the clock",
