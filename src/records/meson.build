@@ -6,6 +6,7 @@ sources = {
   'quota.c': [],
   'read_set.c': [],
   'records.c': ['marked', 'hooked'],
+  'scan.c': [],
   'tree.c': [],
   'txn.c': ['marked'],
 }

@@ -10,10 +10,6 @@
 
 ZN_HOOKED(zn_records_open);
 
-/* A saved tree has the number of its records and the sum of their hashes, and then a put for each
- * record (effects.h). */
-#define TREE_HEADER_BYTES 16
-
 void zn_records_open(struct zn_records *records, struct zn_records_quota *quota,
                      size_t entry_bytes_max)
 {
@@ -152,7 +148,7 @@ static int save_record(const struct zn_kv *record, void *to)
 
 static int save_tree(const struct zn_tree *tree, FILE *to)
 {
-    uint8_t header[TREE_HEADER_BYTES];
+    uint8_t header[ZN_SAVED_SUMMARY_BYTES];
     zn_le64_put(header, tree->summary.n);
     zn_le64_put(header + 8, tree->summary.hash);
     if (fwrite(header, sizeof header, 1, to) != 1)
@@ -168,39 +164,48 @@ int zn_records_save(const struct zn_records_image *image, FILE *to)
 
 /* ---- loading ---- */
 
-/* `buffer` is reused for all records. */
-static int load_record(struct zn_tree *tree, uint32_t value_bytes_max, struct zn_bytes *buffer,
-                       FILE *from)
+int zn_records_read_summary(FILE *from, struct zn_summary *saved)
+{
+    uint8_t header[ZN_SAVED_SUMMARY_BYTES];
+    if (fread(header, sizeof header, 1, from) != 1)
+        return ZMQNET_EINVAL;
+    *saved = (struct zn_summary){zn_le64_get(header), zn_le64_get(header + 8)};
+    return 0;
+}
+
+int zn_records_read_one(FILE *from, uint32_t value_bytes_max, struct zn_bytes *buffer,
+                        struct zn_write *record)
 {
     uint8_t header[ZN_WRITE_HEADER_BYTES];
     if (fread(header, sizeof header, 1, from) != 1)
         return ZMQNET_EINVAL;
-    struct zn_write write = zn_write_decode_header(header);
-    if (write.is_delete || write.key_bytes > ZMQNET_RECORD_KEY_MAX ||
-        write.value_bytes > value_bytes_max)
+    *record = zn_write_decode_header(header);
+    if (record->is_delete || record->key_bytes > ZMQNET_RECORD_KEY_MAX ||
+        record->value_bytes > value_bytes_max)
         return ZMQNET_EINVAL;
-    size_t bytes = (size_t)write.key_bytes + write.value_bytes;
+    size_t bytes = (size_t)record->key_bytes + record->value_bytes;
     buffer->n = 0;
     uint8_t *data = zn_bytes_add(buffer, bytes + 1);
     if (!data)
         return ZMQNET_ENOMEM;
     if (fread(data, 1, bytes, from) != bytes)
         return ZMQNET_EINVAL;
-    write.key = data;
-    write.value = data + write.key_bytes;
-    return apply_write(tree, &write) ? 0 : ZMQNET_ENOMEM;
+    record->key = data;
+    record->value = data + record->key_bytes;
+    return 0;
 }
 
 static int load_tree(struct zn_tree *tree, uint32_t value_bytes_max, FILE *from)
 {
-    uint8_t header[TREE_HEADER_BYTES];
-    if (fread(header, sizeof header, 1, from) != 1)
-        return ZMQNET_EINVAL;
-    const struct zn_summary saved = {zn_le64_get(header), zn_le64_get(header + 8)};
+    struct zn_summary saved = {0};
     struct zn_bytes buffer = {0};
-    int rc = 0;
-    for (uint64_t i = 0; i < saved.n && rc == 0; i++)
-        rc = load_record(tree, value_bytes_max, &buffer, from);
+    int rc = zn_records_read_summary(from, &saved);
+    for (uint64_t i = 0; i < saved.n && rc == 0; i++) {
+        struct zn_write record;
+        rc = zn_records_read_one(from, value_bytes_max, &buffer, &record);
+        if (rc == 0 && !apply_write(tree, &record))
+            rc = ZMQNET_ENOMEM;
+    }
     zn_bytes_free(&buffer);
     if (rc == 0 && (tree->summary.n != saved.n || tree->summary.hash != saved.hash))
         return ZMQNET_EINVAL;

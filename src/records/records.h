@@ -10,6 +10,7 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
+ *   scan.c      reads a saved record store in order, without loading it
  *   records.c   applies entries; saves and loads snapshots
  *   txn.c       the functions of zmqnet_txn.h: reads, writes and the undo log
  *   quota.c     the size limit
@@ -82,5 +83,13 @@ int zn_records_save(const struct zn_records_image *image, FILE *to);
  * ZMQNET_EINVAL if the stream has failed or its data is invalid. After an error the record store is
  * empty. */
 int zn_records_load(struct zn_records *records, FILE *from);
+
+/* A saved image consists of its two trees. A saved tree consists of its summary, and a put for each
+ * record (effects.h). The next two functions read these parts, and return the same codes as
+ * zn_records_load(). *record points into `buffer`, whose contents are replaced. */
+#define ZN_SAVED_SUMMARY_BYTES 16
+int zn_records_read_summary(FILE *from, struct zn_summary *saved);
+int zn_records_read_one(FILE *from, uint32_t value_bytes_max, struct zn_bytes *buffer,
+                        struct zn_write *record);
 
 #endif
