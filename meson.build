@@ -60,8 +60,9 @@ xxhash_dep = dependency('libxxhash', version: '>=0.8', kwargs: system).partial_d
   compile_args: true, includes: true) # headers only
 uring_dep = dependency('liburing', version: '>=2.3', required: get_option('io_uring'), kwargs: system)
 microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.75', required: get_option('http'), kwargs: system)
+sqlite_dep = dependency('sqlite3', version: '>=3.31', required: get_option('sqlite'), kwargs: system)
 threads_dep = dependency('threads')
-summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found()}, bool_yn: true)
+summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found(), 'sqlite': sqlite_dep.found()}, bool_yn: true)
 
 public_inc = include_directories('include')
 public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_txn.h',
@@ -161,7 +162,6 @@ if get_option('tests') and not meson.is_subproject()
   executable('planted-test', 'tests/programs/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: zmqnet_test_so)
 
-  sqlite_dep = dependency('sqlite3', required: false)
   if sqlite_dep.found()
     executable('sqlite-replica', 'examples/sqlite/replica.c', 'examples/sqlite/database.c', 'examples/sqlite/sandbox.c',
       include_directories: public_inc,

@@ -177,6 +177,24 @@ else
   http_lib = static_library('http', 'tools/cli/http_absent.c', link_with: layers['base'], kwargs: hidden)
 endif
 
+# Only the command links this, so neither libzmqnet nor an extension needs SQLite.
+export_with_sqlite = ['tools/export/database.c', 'tools/export/query.c', 'tools/export/sums.c']
+export_lib = static_library('export',
+  'tools/export/backup.c',
+  'tools/export/cells.c',
+  'tools/export/export.c',
+  'tools/export/jsonl.c',
+  'tools/export/layout.c',
+  'tools/export/span.c',
+  'tools/export/tables.c',
+  'tools/export/times.c',
+  'tools/export/values.c',
+  sqlite_dep.found() ? export_with_sqlite : 'tools/cli/sqlite_absent.c',
+  link_with: [text_lib, zmqnet_a],
+  dependencies: [sodium_dep, sqlite_dep],
+  build_by_default: false,
+  kwargs: hidden)
+
 # The parts of the command that work for each message.
 cli_hot_lib = static_library('cli-hot',
   'tools/cli/bench/bench.c',
@@ -192,11 +210,13 @@ cli_lib = static_library('cli',
   'tools/cli/keys.c',
   'tools/cli/notify.c',
   'tools/cli/options.c',
+  'tools/cli/source.c',
   'tools/cli/verbs/backup.c',
   'tools/cli/verbs/bench.c',
   'tools/cli/verbs/check.c',
   'tools/cli/verbs/completion.c',
   'tools/cli/verbs/diff.c',
+  'tools/cli/verbs/export.c',
   'tools/cli/verbs/help.c',
   'tools/cli/verbs/inspect.c',
   'tools/cli/verbs/keys.c',
@@ -204,6 +224,7 @@ cli_lib = static_library('cli',
   'tools/cli/verbs/reload.c',
   'tools/cli/verbs/remove.c',
   'tools/cli/verbs/send.c',
+  'tools/cli/verbs/sql.c',
   'tools/cli/verbs/status.c',
   'tools/cli/verbs/top.c',
   'tools/cli/verbs/trace.c',
@@ -216,9 +237,9 @@ cli_lib = static_library('cli',
   objects: cli_hot_lib.extract_all_objects(recursive: false),
   c_pch: pch['cli'],
   override_options: cold_options,
-  link_with: [http_lib, text_lib, zmqnet_a],
+  link_with: [export_lib, http_lib, text_lib, zmqnet_a],
   kwargs: hidden)
 cli_main = files('tools/cli/main.c')
-layers += {'tools/text': text_lib, 'tools/http': http_lib, 'tools/cli': cli_lib}
+layers += {'tools/text': text_lib, 'tools/http': http_lib, 'tools/export': export_lib, 'tools/cli': cli_lib}
 
 subdir('sim')

@@ -656,7 +656,7 @@ static int read_back(struct zn_backup *b, const struct zn_destination *to)
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 {
     int rc = transfer_from_any(b, to);
-    if (rc != 0)
+    if (rc != 0 || b->options.is_temporary)
         return rc;
     if (zn_destination_sync(to) != 0)
         return fail_to_write(b);

@@ -69,6 +69,8 @@ struct zn_backup_options {
     bool survivors;
     /* Replace the existing file even if it is further ahead, or is from an unrelated log. */
     bool force;
+    /* The caller verifies the file itself and then removes it, so it is not synced or read back. */
+    bool is_temporary;
     struct zn_backup_series *series; /* only for a client without a `via`; may be NULL */
     struct zn_backup_prepared prepared;
     /* The client's logger may be called from outside the client's loop. */

@@ -26,6 +26,7 @@
 #define VARIABLE_PREFIX "ZMQNET_"
 
 #define ON(verb) (1u << ZN_VERB_##verb)
+#define BACKING_UP (ON(backup) | ON(export) | ON(sql)) /* these verbs take a backup */
 #define AT(field) offsetof(struct zn_options, field)
 #define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)
@@ -33,7 +34,7 @@
 /* The verbs that talk to running replicas, through zn_command_peers() and zn_command_client(). */
 #define CLIENTS                                                                                    \
     (ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) |             \
-     ON(backup) | ON(diff) | ON(query))
+     BACKING_UP | ON(diff) | ON(query))
 #define EVERY ZN_EVERY_VERB
 #define FLAG ZN_OPTION_FLAG
 #define COUNT ZN_OPTION_COUNT
@@ -61,7 +62,7 @@ const struct zn_option zn_option_rows[] = {
      "ask only this replica (default: all)", 0, 0},
     {"name", 'n', TEXT, ON(top), AT(name), "NAME", NULL,
      "show the peers of this replica (default: all replicas)", 0, 0},
-    {"name", 'n', TEXT, ON(backup), AT(name), "NAME", NULL,
+    {"name", 'n', TEXT, BACKING_UP, AT(name), "NAME", NULL,
      "back up this replica, even without a leader (default: any)", 0, 0},
     {"name", 'n', LIST, ON(bench), AT(names), "NAME", NULL,
      "put load on this replica (repeatable, default: all)", 0, 0},
@@ -97,18 +98,22 @@ const struct zn_option zn_option_rows[] = {
      "let --restore make a copy that never supersedes the original", 0, 0},
     {"restore-other-log", 0, FLAG, ON(serve), AT(restore_other_log), NULL, NULL,
      "let --restore use the backup of a log with another name", 0, 0},
-    {"log-name", 0, TEXT, ON(send) | ON(backup) | ON(diff) | ON(query), AT(log_name), "NAME", NULL,
+    {"log-name", 0, TEXT, ON(send) | BACKING_UP | ON(diff) | ON(query), AT(log_name), "NAME", NULL,
      "the replicated log to use, if the replicas have several", 0, 0},
     {"log-name", 0, TEXT, ON(remove), AT(log_name), "NAME", NULL,
      "the log (with all its shards) or one shard (default: unnamed log)", 0, 0},
     {"restart-empty", 0, FLAG, ON(remove), AT(restart_empty), NULL, NULL,
      "restart a lost shard without data, once it is removed everywhere", 0, 0},
-    {"shard-key", 0, TEXT, ON(send) | ON(backup) | ON(diff) | ON(query), AT(shard_key), "KEY", NULL,
+    {"shard-key", 0, TEXT, ON(send) | BACKING_UP | ON(diff) | ON(query), AT(shard_key), "KEY", NULL,
      "use the shard that contains this key", 0, 0},
     {"all", 0, FLAG, ON(backup), AT(all), NULL, NULL,
      "back up every log and shard into the directory FILE", 0, 0},
-    {"survivors", 0, FLAG, ON(backup), AT(survivors), NULL, NULL,
+    {"survivors", 0, FLAG, BACKING_UP, AT(survivors), NULL, NULL,
      "without a leader, back up the most up-to-date replica that answers", 0, 0},
+    {"backup", 0, TEXT, ON(export) | ON(sql), AT(backup), "FILE", NULL,
+     "read this backup, instead of backing up the running service", 0, 0},
+    {"jsonl", 0, FLAG, ON(export), AT(jsonl), NULL, NULL,
+     "write JSON Lines (the default if FILE is - or ends with .jsonl)", 0, 0},
     {"accept", 0, FLAG, ON(diff), AT(accept), NULL, NULL,
      "declare the difference harmless, and clear the alarm everywhere", 0, 0},
     {"entries", 0, TEXT, ON(inspect), AT(entries), "FIRST..LAST", NULL,
@@ -121,8 +126,8 @@ const struct zn_option zn_option_rows[] = {
      "timeout of one attempt", 1, YEAR_US},
     {"timeout", 't', DURATION, ON(wait), AT(timeout_us), "DUR", "10s", "fail after this time",
      1, YEAR_US},
-    {"timeout", 't', DURATION, ON(backup), AT(timeout_us), "DUR", NULL,
-     "fail after this time (default: never)", 1, YEAR_US},
+    {"timeout", 't', DURATION, BACKING_UP, AT(timeout_us), "DUR", NULL,
+     "fail if the backup takes longer than this (default: never)", 1, YEAR_US},
     {"timeout", 't', DURATION, ON(query), AT(timeout_us), "DUR", "6s",
      "fail if the first reply takes longer than this", 1, ZMQNET_TIMEOUT_MAX_MS * ZN_MS},
     {"watch", 0, FLAG, ON(query), AT(watch), NULL, NULL,

@@ -27,6 +27,8 @@
     X(reload, "", 0, 0, "make each replica reload its peers file and its key")                     \
     X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
+    X(export, "FILE", 1, 1, "write the data of a service to a SQLite file, or as JSON Lines")      \
+    X(sql, "QUERY [VALUE...]", 1, INT_MAX, "run a SQL query on a copy of the data of a service")   \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, offline")          \
     X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \
     X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \
@@ -118,6 +120,10 @@ struct zn_options {
     uint64_t timeout_us, delay_us, uptime_us;
     uint64_t retries;
     int quorum;
+
+    /* The options of `zmqnet export` and `zmqnet sql`. */
+    const char *backup;
+    bool jsonl;
 
     /* The options of `zmqnet bench`. */
     struct zn_option_list names;

@@ -21,6 +21,7 @@
 #include "log/protocols/survivors.h"
 #include "mesh/peers/placement.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
@@ -45,6 +46,7 @@ static struct backup {
     struct zn_set told_silent; /* the replicas of which a warning has said that they are silent */
     struct zn_destination to;
     bool is_stdout, is_stderr; /* the backup goes there, so nothing else may */
+    bool is_temporary;         /* for `export` or `sql`: the file is never published */
     uint64_t asked_us;         /* for the first chunk */
     uint64_t progress_us;      /* when the progress was last shown */
 } backup;
@@ -279,13 +281,13 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
 {
     const struct zn_raft_snapshot *made = &b->job.check.header.of;
     struct zn_text out = {0};
-    if (b->o.json) {
+    if (b->o.json && !b->is_temporary) {
         zn_json_add(&out, "{'v':1,'ok':true");
         if (b->o.all)
             zn_json_add(&out, "'log':%s,'file':%s", b->job.options.log, b->path);
         zn_json_add(&out, "'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,'elapsed_us':%ju}\n",
                     b->job.via, made->index, made->bytes, b->job.is_confirmed, elapsed_us);
-    } else if (!b->is_stdout) {
+    } else if (!b->is_stdout && !b->is_temporary) {
         if (b->o.all)
             zn_text_printf(&out, "%s  ", b->path);
         zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s%s\n", b->job.via, made->index,
@@ -357,6 +359,7 @@ static int take(struct backup *b, const char *log, const char *path)
                                     .from = b->o.name,
                                     .survivors = b->o.survivors,
                                     .force = b->o.force,
+                                    .is_temporary = b->is_temporary,
                                     .series = &b->series,
                                     .prepared = b->prepared,
                                     .shares_logger = true,
@@ -371,7 +374,7 @@ static int take(struct backup *b, const char *log, const char *path)
         rc = zn_backup_fetch(&b->job, &b->to);
     if (!b->o.all)
         set_timer(0); /* the backup is whole, or has failed */
-    if (rc == 0 && !b->to.is_stream)
+    if (rc == 0 && !b->to.is_stream && !b->is_temporary)
         rc = zn_backup_publish(&b->job, &b->to);
     if (rc != 0)
         rc = report_failure(b);
@@ -578,9 +581,8 @@ static int take_all(struct backup *b, const char *directory)
     return report_outcomes(b, &outcomes, directory);
 }
 
-int zn_cmd_backup(const struct zn_options *o)
+static void begin(struct backup *b, const struct zn_options *o)
 {
-    struct backup *b = &backup;
     b->o = *o;
     b->peers = zn_command_peers(o, false);
     if (o->survivors && o->name != NULL)
@@ -594,7 +596,32 @@ int zn_cmd_backup(const struct zn_options *o)
     if (o->timeout_us != 0)
         begin_timeout(o);
     atexit(discard);
+}
+
+int zn_cmd_backup(const struct zn_options *o)
+{
+    struct backup *b = &backup;
+    begin(b, o);
     int code = o->all ? take_all(b, o->args[0]) : take(b, o->log_name, o->args[0]);
     zn_backup_series_close(&b->series);
     return code;
 }
+
+/* ---- for other verbs ---- */
+
+void zn_temporary_backup_take(const struct zn_options *o, const char *directory,
+                              char path[PATH_MAX])
+{
+    struct backup *b = &backup;
+    begin(b, o);
+    b->is_temporary = true;
+    /* No file gets this name. It is random, so that another user cannot put a pipe there. */
+    snprintf(path, PATH_MAX, "%s/zmqnet-%016" PRIx64, directory, zn_rand_incarnation());
+    int code = take(b, o->log_name, path);
+    zn_backup_series_close(&b->series);
+    if (code != 0)
+        zn_command_exit(code);
+    snprintf(path, PATH_MAX, "%s/%s", directory, b->to.temporary);
+}
+
+void zn_temporary_backup_remove(void) { zn_destination_close(&backup.to); }

@@ -61,6 +61,10 @@ static const char *const notes[ZN_VERBS_N] = {
         "standard input. Each reply is printed as one line. A watch may skip replies, but\n"
         "it never returns to an older reply. A watch continues through refusals and\n"
         "outages, and reports them on standard error.\n",
+    [ZN_VERB_sql] =
+        "\nQUERY is one SELECT in the dialect of SQLite. Each VALUE replaces one ? in QUERY,\n"
+        "and is read as JSON if it is valid JSON, or else as text. To list the tables and\n"
+        "their columns, run the query: SELECT sql FROM sqlite_master\n",
     [ZN_VERB_bench] =
         "\nWithout --rate, a client sends its next message when it receives an answer. With\n"
         "--rate, messages are due on a fixed schedule, and latency is measured from the\n"

@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/export/layout.h"
+
+#include "base/parse.h"
+#include "records/key_part.h"
+
+#define SCHEMA_KEY "s"
+#define FORMAT "1"
+#define TIMER_PREFIX "timer:"
+#define LOSSES_MAX 5
+#define NUMBER_MAX ((INT64_C(1) << 53) - 1) /* the packages write no higher number */
+
+static struct zn_span key_of(const struct zmqnet_record *record)
+{
+    return (struct zn_span){record->key, record->key_bytes};
+}
+
+static struct zn_span value_of(const struct zmqnet_record *record)
+{
+    return (struct zn_span){record->value, record->value_bytes};
+}
+
+static bool has_prefix(struct zn_span span, struct zn_span prefix)
+{
+    return span.n >= prefix.n && zn_span_equals((struct zn_span){span.at, prefix.n}, prefix);
+}
+
+/* Takes the text before the next separator, or all of the text if it contains no separator. */
+static struct zn_span take_until(struct zn_span *in, char separator)
+{
+    const char *found = memchr(in->at, separator, in->n);
+    const struct zn_span part = {in->at, found ? (size_t)(found - in->at) : in->n};
+    *in = zn_span_after(*in, part.n + (found != NULL));
+    return part;
+}
+
+static bool take_number(struct zn_span *header, int64_t *number)
+{
+    const struct zn_span digits = take_until(header, ' ');
+    *number = 0;
+    for (size_t i = 0; i < digits.n; i++) {
+        if (digits.at[i] < '0' || digits.at[i] > '9' || *number > NUMBER_MAX)
+            return false;
+        *number = 10 * *number + (digits.at[i] - '0');
+    }
+    return digits.n > 0 && *number <= NUMBER_MAX;
+}
+
+static bool refuse(struct zn_export *x, struct zn_span key)
+{
+    struct zn_text shown = {0};
+    zn_text_escaped(&shown, key.at, key.n < 200 ? key.n : 200);
+    zn_export_fail(x, ZN_PROBLEM_FAILED,
+                   "use the zmqnet command of the service's own release. To see the raw records of "
+                   "a backup, run: zmqnet inspect --records FILE",
+                   "%s: the record %s does not have the format of a service", x->name,
+                   zn_text_string(&shown));
+    zn_text_free(&shown);
+    return false;
+}
+
+/* ---- the schema ---- */
+
+static struct zn_span first_branch(struct zn_span type)
+{
+    struct zn_span branch = {0};
+    if (zn_span_starts(type, '[')) {
+        struct zn_span branches = zn_span_inside(type);
+        zn_span_take(&branches, &branch);
+    }
+    return branch;
+}
+
+static bool is_kind(struct zn_span type, const char *kind_json)
+{
+    return zn_span_is(zn_span_member(first_branch(type), "kind"), kind_json);
+}
+
+static void read_stored(struct zn_export *x, struct zn_span name_json, struct zn_span json,
+                        struct zn_stored *stored)
+{
+    const struct zn_span type = zn_span_member(json, "type");
+    *stored = (struct zn_stored){
+        .name_json = name_json,
+        .type = type,
+        .fallback = zn_span_member(json, "default"),
+        .is_table = is_kind(type, "\"table\""),
+        .is_tagged = zn_span_is(zn_span_member(json, "origin"), "\"node\"") ||
+                     is_kind(type, "\"unknown\"") ||
+                     is_kind(zn_span_member(first_branch(type), "key"), "\"unknown\""),
+    };
+    struct zn_text name = {0};
+    zn_span_unescape(zn_span_inside(name_json), &name);
+    stored->name = (struct zn_span){zn_export_copy(x, name.bytes, name.n), name.n};
+    char *key = zn_export_alloc(x, 1 + ZN_KEY_PART_SPACE(name.n), 1);
+    if (zn_export_check(x, &name)) {
+        const struct zn_key_part part = {ZN_KEY_PART_STRING, name.bytes, name.n, false};
+        size_t n = name.n;
+        key[0] = stored->is_table ? *ZN_LAYOUT_ROWS : *ZN_LAYOUT_FIELDS;
+        if (stored->is_table)
+            n = zn_key_part_encode(&part, (uint8_t *)key + 1);
+        else
+            memcpy(key + 1, name.bytes, n);
+        stored->key = (struct zn_span){key, 1 + n};
+    }
+    zn_text_free(&name);
+}
+
+static bool read_all_stored(struct zn_export *x, struct zn_layout *layout)
+{
+    struct zn_span rest = zn_span_inside(layout->fields);
+    struct zn_span name, json;
+    size_t n = 0;
+    while (zn_span_take(&rest, &name) && zn_span_take(&rest, &json))
+        n++;
+    layout->stored = zn_export_alloc(x, n, sizeof *layout->stored);
+    rest = zn_span_inside(layout->fields);
+    while (!x->has_failed && zn_span_take(&rest, &name) && zn_span_take(&rest, &json))
+        read_stored(x, name, json, &layout->stored[layout->stored_n++]);
+    return !x->has_failed;
+}
+
+/* A service in C may use the same key for anything, so only the contents identify a schema. */
+static bool is_schema(struct zn_span text)
+{
+    return zn_span_is_json(text) && zn_span_member(text, "format").at &&
+           zn_span_member(text, "revision").at && zn_span_member(text, "members").at;
+}
+
+bool zn_layout_open(struct zn_export *x, struct zn_layout *layout)
+{
+    struct zmqnet_record record;
+    *layout = (struct zn_layout){0};
+    zn_layout_seek(x, SCHEMA_KEY);
+    if (!zn_export_next(x, &record) || !zn_span_is(key_of(&record), SCHEMA_KEY) ||
+        !is_schema(value_of(&record)))
+        return false;
+    const struct zn_span schema = {zn_export_copy(x, record.value, record.value_bytes),
+                                   record.value_bytes};
+    if (x->has_failed)
+        return false;
+    layout->format = zn_span_member(schema, "format");
+    layout->version = zn_span_member(schema, "version");
+    layout->fields = zn_span_member(schema, "fields");
+    if (!zn_span_is(layout->format, FORMAT) || !zn_span_is_number(layout->version) ||
+        !zn_span_starts(layout->fields, '{'))
+        return refuse(x, key_of(&record));
+    if (zn_span_member(schema, "import").at)
+        return zn_export_fail(x, ZN_PROBLEM_FAILED, "finish or repeat the import first",
+                              "%s: the data is incomplete, because an import had not finished",
+                              x->name);
+    return read_all_stored(x, layout);
+}
+
+/* ---- fields and rows ---- */
+
+static bool find_stored(struct zn_layout *layout, struct zn_span key, size_t *index)
+{
+    for (size_t i = 0; i < layout->stored_n; i++) {
+        *index = (layout->last + i) % layout->stored_n;
+        const struct zn_stored *stored = &layout->stored[*index];
+        if (stored->is_table ? has_prefix(key, stored->key) : zn_span_equals(key, stored->key)) {
+            layout->last = *index;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool zn_layout_next_field(struct zn_export *x, struct zn_layout *layout, struct zn_row *field)
+{
+    struct zmqnet_record record;
+    if (!zn_export_next(x, &record))
+        return false;
+    *field = (struct zn_row){.value = value_of(&record)};
+    if (!find_stored(layout, key_of(&record), &field->stored) || !zn_span_is_json(field->value))
+        return refuse(x, key_of(&record));
+    return true;
+}
+
+bool zn_layout_next_row(struct zn_export *x, struct zn_layout *layout, struct zn_row *row)
+{
+    struct zmqnet_record record;
+    if (!zn_export_next(x, &record))
+        return false;
+    row->value = value_of(&record);
+    row->key = take_until(&row->value, '\n');
+    if (!find_stored(layout, key_of(&record), &row->stored) || !zn_span_is_json(row->key) ||
+        !zn_span_is_json(row->value))
+        return refuse(x, key_of(&record));
+    return true;
+}
+
+/* ---- timers and tasks ---- */
+
+static const char *state_name(struct zn_span letter)
+{
+    if (zn_span_is(letter, "p") || zn_span_is(letter, "q"))
+        return "pending";
+    if (zn_span_is(letter, "r"))
+        return "running";
+    return zn_span_is(letter, "s") ? "suspended" : NULL;
+}
+
+/* No text is stored for a lost attempt, or while the store is full. */
+static struct zn_span explain(struct zn_span error, int64_t failures, int64_t losses)
+{
+    bool has_text = !zn_span_is(error, "\"\"");
+    if (losses >= LOSSES_MAX || (losses > 0 && !has_text))
+        return zn_span_of(
+            "\"its process has died, or has lost the leadership, during the attempt\"");
+    if (failures > 0 && !has_text)
+        return zn_span_of("\"it has failed while the store was full, so only the log of the "
+                          "replica says why\"");
+    return has_text ? error : (struct zn_span){0};
+}
+
+static bool parse_work(struct zn_span id, struct zn_span value, struct zn_work *work)
+{
+    struct zn_span header = take_until(&value, '\n');
+    const struct zn_span error = take_until(&value, '\n');
+    int64_t term, losses;
+    *work = (struct zn_work){.id = id, .call = value};
+    work->kind = take_until(&header, ' ');
+    work->function = take_until(&header, ' ');
+    const struct zn_span state = take_until(&header, ' ');
+    work->state = state_name(state);
+    work->is_suspended = zn_span_is(state, "s");
+    work->is_periodic = zn_span_is(work->kind, "periodic");
+    if (has_prefix(id, zn_span_of(TIMER_PREFIX)))
+        work->key = zn_span_after(id, strlen(TIMER_PREFIX));
+
+    bool is_known =
+        work->is_periodic || zn_span_is(work->kind, "timer") || zn_span_is(work->kind, "task");
+    if (!is_known || !work->state || !take_number(&header, &work->due_us) ||
+        !take_number(&header, &work->serial) || !take_number(&header, &term) ||
+        !take_number(&header, &work->failures) || !take_number(&header, &losses) || header.n > 0)
+        return false;
+    work->error = explain(error, work->failures, losses);
+    return zn_utf8_valid(id.at, id.n) && zn_span_is_json(error) && zn_span_starts(error, '"') &&
+           zn_span_is_json(work->call) && zn_span_member(work->call, "call").at;
+}
+
+bool zn_layout_next_work(struct zn_export *x, struct zn_work *work)
+{
+    struct zmqnet_record record;
+    if (!zn_export_next(x, &record))
+        return false;
+    if (!parse_work(zn_span_after(key_of(&record), 1), value_of(&record), work))
+        return refuse(x, key_of(&record));
+    return true;
+}
+
+/* ---- idempotency keys ---- */
+
+bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome)
+{
+    struct zmqnet_record record;
+    if (!zn_export_next(x, &record))
+        return false;
+    *outcome = (struct zn_call_outcome){.key = zn_span_after(key_of(&record), 1),
+                                        .reply = value_of(&record)};
+    struct zn_span header = take_until(&outcome->reply, '\n');
+    bool is_valid = take_number(&header, &outcome->time_us) && take_number(&header, &outcome->code);
+    for (size_t i = 0; i < 2 && header.n > 0; i++)
+        outcome->hashes[i] = take_until(&header, ' ');
+    if (!is_valid || !outcome->hashes[0].at || header.n > 0 ||
+        !zn_utf8_valid(outcome->key.at, outcome->key.n))
+        return refuse(x, key_of(&record));
+    return true;
+}
