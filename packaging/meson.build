@@ -45,7 +45,7 @@ custom_target('manual-api',
 
 # What the installed files are made of: a bill of materials (SBOM) for those who watch for faults in libraries.
 components = []
-foreach library : zmqnet_deps + [microhttpd_dep, xxhash_dep]
+foreach library : zmqnet_deps + [microhttpd_dep, sqlite_dep, xxhash_dep]
   if library.version() != 'unknown' # threads are a part of libc
     components += '{"type": "library", "name": "@0@", "version": "@1@"}'.format(library.name(), library.version())
   endif

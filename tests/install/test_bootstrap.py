@@ -35,9 +35,9 @@ def test_names_only_what_is_missing(tmp_path):
 
 
 def test_goes_on_without_optional_libraries(tmp_path):
-    done = bootstrap(tmp_path, without=["liburing", "libmicrohttpd"])
+    done = bootstrap(tmp_path, without=["liburing", "libmicrohttpd", "sqlite3"])
     assert done.code == 0, done
-    assert "liburing" in done.err and "libmicrohttpd" in done.err, done
+    assert all(name in done.err for name in ("liburing", "libmicrohttpd", "sqlite3")), done
 
 
 @pytest.mark.limit(180)

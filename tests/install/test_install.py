@@ -354,7 +354,7 @@ def test_the_library_builds_as_a_meson_subproject(tmp_path):
 
     assert ".gnu.lto_" not in run("readelf", "--wide", "--sections", build / archive)
     assert "__assert_fail" in run("nm", build / archive)
-    assert not re.search("liburing|libmicrohttpd", run("objdump", "-p", build / command))
+    assert not re.search("liburing|libmicrohttpd|libsqlite", run("objdump", "-p", build / command))
     smoke(build / command)
     (tmp_path / "peers.json").write_text(peers_text({"alpha": ports.take(1)[0]}))
     done = subprocess.run(
@@ -365,6 +365,8 @@ def test_the_library_builds_as_a_meson_subproject(tmp_path):
         check=False,
     )
     assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
+    done = subprocess.run([build / command, "sql", "SELECT 1"], capture_output=True, text=True)
+    assert done.returncode == 2 and "built without SQLite" in done.stderr, done
 
 
 def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):

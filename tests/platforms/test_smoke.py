@@ -23,6 +23,19 @@ def test_the_replicated_log_passes_the_smoke_test():
     smoke(*COMMAND)
 
 
+def test_a_backup_is_queried_with_sql(tmp_path):
+    archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
+    assert run("tar", "xf", archive, "--no-same-owner", "node.backup", cwd=tmp_path).code == 0
+    query = "SELECT max(deadline), sum(priority * 0.1) FROM jobs"
+    done = run(*COMMAND, "sql", "--backup", "node.backup", query, cwd=tmp_path)
+    if env.option("sqlite") == "disabled":
+        assert "built without SQLite" in done.err, done
+    else:
+        assert done.out.split()[-3:] == ["2032-01-01", "00:00:00", "5.0"], done
+    done = run(*COMMAND, "export", "--backup", "node.backup", "-", cwd=tmp_path)
+    assert done.jsons[-1] == {"type": "end"}, done
+
+
 def test_http_answers_despite_slow_connections():
     with Mesh(1, run=0) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)

@@ -40,7 +40,7 @@ def check_portable(package, loaded):
         path.name for path in (package / "licenses").iterdir() if any(path.iterdir())
     )
     for library in libraries:
-        assert (
+        assert "libsqlite3" in library.name or (  # which is in the public domain
             re.search(r"-lib(.+?)\.so", library.name)[1]
             .replace("hogweed", "nettle")
             .replace("crypto", "openssl")
