@@ -30,4 +30,10 @@ if (addon.version !== version)
             "Reinstall the package",
     );
 
-module.exports = { addon };
+/* A packed package contains the command. Otherwise the command is taken from the PATH. */
+function findCommand() {
+    const bundled = `${__dirname}/bin/zmqnet`;
+    return require("node:fs").existsSync(bundled) ? bundled : "zmqnet";
+}
+
+module.exports = { addon, findCommand };

@@ -22,11 +22,13 @@ export {
     context,
     deleteRemoved,
     enqueue,
+    exportData,
     index,
     open,
     openAll,
     removed,
     service,
     setTimer,
+    sql,
     table,
 } from "./service/index.js";

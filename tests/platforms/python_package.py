@@ -142,6 +142,7 @@ def test_a_typed_service_keeps_its_data():
         assert shop.call(Shop.left, "tea") == 2
         # The extension builds these objects, whose layout differs between versions of Python.
         assert shop.call(Shop.doubled, Line("tea", 2)) == Line("tea", 4)
+        assert zmqnet.sql(shop, "SELECT count(*) AS n FROM _work") == [{"n": 0}]
     assert zmqnet.testing.Sandbox(Shop).call(Shop.add, "tea", 2) == 2
 
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * The state of a service as JSON Lines: docs/guides/service-data.md has the format.
+ * Imports JSON Lines: docs/guides/service-data.md has the format.
  *
  * An import takes many transactions, so the stored schema marks it as unfinished until the last
  * one. Meanwhile the service runs no calls and no work. The leader checks each line and computes
@@ -67,13 +67,13 @@ const MEMBERS = {
 
 const countRecords = (store) => DATA.reduce((n, prefix) => n + store.count(...rangeOf(prefix)), 0);
 
-/* ---- export ---- */
+/* ---- from the checked copy to the service ---- */
 
 export const countLines = (store) => 2 + countRecords(store);
 
-/* It copies the stored JSON as text. So it includes fields that no release knows, and does not
- * round the large integers of a service in Python. */
-export function* exportLines(store) {
+/* The lines that an import sends to the service, after it has checked and migrated the file in
+ * memory. They are those that `zmqnet export` would write for this store. */
+export function* linesOfStore(store) {
     const { format, version, fields } = readSchema(store);
     const fieldsText = rawMember(store.get(layout.SCHEMA), "fields");
     yield `{"type":"schema","format":${format},"version":${version},"fields":${fieldsText}}`;

@@ -679,3 +679,46 @@ export function openAll<const Definitions extends readonly Definition<any, any>[
 ): Promise<{ -readonly [I in keyof Definitions]: Service<Definitions[I]> }>;
 
 export {};
+
+/** An open service, or the path of a backup. */
+export type DataSource = { readonly client: Client } | string;
+
+/** The options of {@link sql} and {@link exportData}. */
+export interface ReportOptions {
+    /** Stops the copy and the query, as in `AbortSignal.timeout(60_000)`. By default there is no
+     * time limit. */
+    signal?: AbortSignal;
+}
+
+/** A value in the result of {@link sql}. An integer is a `bigint` only if it is not safe. */
+export type SqlValue = null | number | bigint | string | Buffer;
+
+/**
+ * Run a read-only SQL query on a temporary copy of a service's data, and return its rows.
+ *
+ * The copy includes every command that was acknowledged before the call. Each call copies all data,
+ * so use it for reports, and not for every request.
+ *
+ * @param values - One value for each `?` in the query. A `Date` is converted as it is in the
+ * columns. Other users of the machine can see the values in the process list.
+ * @throws `MeshError` of the kind `"EINVAL"` if the query is wrong. It can also throw `NoLeader`,
+ * `NeverSent` or another `MeshError`.
+ */
+export function sql<Row = Record<string, SqlValue>>(
+    source: DataSource,
+    query: string,
+    values?: readonly (SqlValue | boolean | Date)[],
+    options?: ReportOptions,
+): Promise<Row[]>;
+
+/**
+ * Write a service's data to a SQLite file, or as JSON Lines if `path` ends with ".jsonl".
+ *
+ * Only its owner can read the file. An existing file is replaced only by a complete export. The
+ * errors are those of {@link sql}.
+ */
+export function exportData(
+    source: DataSource,
+    path: string,
+    options?: ReportOptions,
+): Promise<void>;

@@ -5,6 +5,7 @@
  *
  *     testing       sandbox(), which runs a service in a unit test
  *     opening       open() and openAll(), and their options
+ *     reports       sql() and exportData(), which run the command
  *     calls         commands, queries and watches, with their retries
  *     host          runs the replica while this worker is elected; the leader's jobs
  *     election      which worker that is: the locks and files in the service's directory
@@ -14,7 +15,7 @@
  *
  *     executor      runs each call as a transaction, and turns exceptions into outcomes
  *     admin         the requests of the operator's tools
- *     exchange      export and import
+ *     exchange      import
  *     metrics       counters, and their text for /metrics
  *     deferred      setTimer(), cancelTimer() and enqueue()
  *     idempotency   idempotency keys
@@ -42,4 +43,5 @@ export { index, table } from "./declarations.js";
 export { cancelTimer, enqueue, setTimer } from "./deferred.js";
 export { service } from "./definition.js";
 export { open, openAll } from "./opening.js";
+export { exportData, sql } from "./reports.js";
 export { deleteRemoved, removed } from "./state.js";

@@ -9,6 +9,7 @@ import { own } from "./catalog.js";
 import { Definition } from "./definition.js";
 import { SOLO, servicesIn } from "./election.js";
 import { Host } from "./host.js";
+import { optionsFor, places } from "./reports.js";
 import { isPlainObject } from "./values.js";
 
 const OPTIONS = [
@@ -185,6 +186,7 @@ export async function start(definitions, options) {
     for (const service of hosted)
         service.caller = makeCaller(service.definition, service, ownOptions({ timeout }));
     await host.open();
+    for (const { client, program } of hosted) places.set(client, optionsFor(settings, program));
     return hosted.map(({ caller, client, program }) => ({
         ...caller,
         client,

@@ -239,7 +239,7 @@ const DECODERS = new Map([
 ]);
 
 /* Replaces the tags in parsed JSON, which it may change. */
-function revive(json) {
+export function revive(json) {
     if (typeof json !== "object" || json === null) return json;
     if (Array.isArray(json)) return json.map(revive);
     const keys = Object.keys(json);
@@ -348,6 +348,13 @@ export const findInexactInteger = (text) => findLongInteger(text, isInexact);
 /* The same for a text that may be a record of Node.js, so it accepts the digits of String(). */
 export const findRoundedInteger = (text) =>
     findLongInteger(text, (digits) => changesDigits(digits) && isInexact(digits));
+
+/* Puts each integer that is not safe into the tag $bigint. */
+export function tagBigInts(text) {
+    if (!/\d{16}/.test(text)) return text;
+    const isUnsafe = (token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    return text.replace(TOKENS, (token) => (isUnsafe(token) ? `{"$bigint":"${token}"}` : token));
+}
 
 export const roundedInteger = (digits) =>
     new Mismatch(

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: MIT
 /* The subcommands export, import and rehearse: docs/guides/service-data.md. */
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import * as fs from "node:fs";
-import { resolve } from "node:path";
 import { MeshError } from "../errors.js";
 import { Catalog, readSchema, splitRow } from "../service/catalog.js";
 import { servicesIn } from "../service/election.js";
-import { END, countLines, exportLines } from "../service/exchange.js";
+import { END, countLines, linesOfStore } from "../service/exchange.js";
 import { storedArguments, textOf } from "../service/executor.js";
 import { FIELD, OUTCOME, TABLE, WORK, rangeOf } from "../service/layout.js";
 import { start } from "../service/opening.js";
 import { STEP_MS } from "../service/replica.js";
+import { optionsFor, startCommand } from "../service/reports.js";
 import { Rows } from "../service/rows.js";
 import { MemoryStore } from "../service/store.js";
 import { at } from "../service/values.js";
 import { PERIODIC, itemsInOrder } from "../service/work.js";
-import { copyState, deployOn, linesOf, withTemporary } from "./copies.js";
-import { print, progress, say, withCommas, write } from "./output.js";
-import { usageError } from "./target.js";
+import { copyState, deployOn, linesOf } from "./copies.js";
+import { print, progress, say, withCommas } from "./output.js";
 
 /* Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB. */
 const BATCH_CHARACTERS = 128 << 10;
@@ -42,49 +42,17 @@ function reworded(error, text) {
 
 /* ---- export ---- */
 
-const realPath = (path) => (fs.existsSync(path) ? fs.realpathSync(path) : resolve(path));
-
-/* Calls fill(write). A regular file is replaced only by a complete one, which only its owner can
- * read. */
-async function replace(path, fill) {
-    if (path === "-") return fill(write);
-    const writeTo = async (name, isDraft) => {
-        const file = await fs.promises.open(name, isDraft ? "wx" : "w", 0o600);
-        try {
-            await fill((text) => file.writeFile(text));
-            if (isDraft) await file.sync();
-        } finally {
-            await file.close();
-        }
-    };
-    if (fs.existsSync(path) && !fs.statSync(path).isFile()) return writeTo(path, false);
-    const draft = `${realPath(path)}.${randomBytes(4).toString("hex")}.partial`;
-    await withTemporary(draft, async () => {
-        await writeTo(draft, true);
-        fs.renameSync(draft, realPath(path));
-    });
-}
-
-export async function exportData(target, args) {
-    if (args.backup && realPath(args.backup) === realPath(args.file))
-        throw usageError(`the export would replace the backup ${args.backup}. Name another file`);
-    let store;
-    await replace(args.file, async (write) => {
-        store = await copyState(target, args);
-        let text = "";
-        for await (const line of progress(
-            exportLines(store),
-            "wrote {} lines",
-            countLines(store),
-        )) {
-            text += `${line}\n`;
-            if (text.length < BATCH_CHARACTERS) continue;
-            await write(text);
-            text = "";
-        }
-        await write(text);
-    });
-    say(`exported ${target.name} (${summaryOf(store)})`);
+/* Finds the service, and leaves the rest to `zmqnet export`. */
+export async function exportData(target, { backup, file }) {
+    if (backup === undefined) await target.query({ schema: null }); // explains a failure better
+    const place =
+        backup === undefined
+            ? optionsFor(target.settings, target.name)
+            : [`--backup=${backup}`, `--log-name=${target.name}`];
+    const child = await startCommand(["export", "--jsonl", ...place, "--", file], "inherit");
+    for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));
+    const [code] = await once(child, "exit");
+    process.exit(code ?? 1);
 }
 
 /* ---- import ---- */
@@ -100,7 +68,7 @@ export async function importData(target, { file }) {
     const options = { ...target.options, replica: true, paused: true, logLevel: "warn" };
     const [opened] = isNew ? await start(target.definitions, options) : [];
     try {
-        const lines = progress(exportLines(store), "sent {} lines", countLines(store));
+        const lines = progress(linesOfStore(store), "sent {} lines", countLines(store));
         await loadLines(lines, (request) => target.command(request));
     } finally {
         await opened?.close();

@@ -16,7 +16,7 @@ export function divertOutput() {
 }
 
 /* To the real standard output. */
-export const write = (text) =>
+const write = (text) =>
     new Promise((resolve, reject) => {
         const done = (error) => (error ? reject(error) : resolve());
         Writable.prototype.write.call(process.stdout, text, done);

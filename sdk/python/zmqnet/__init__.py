@@ -96,6 +96,7 @@ if typing.TYPE_CHECKING:
         delete_removed,
         descending,
         enqueue,
+        export,
         index,
         migration,
         open,
@@ -104,6 +105,7 @@ if typing.TYPE_CHECKING:
         query,
         removed,
         set_timer,
+        sql,
         table,
         task,
     )
@@ -187,6 +189,7 @@ __all__ = [
     "delete_removed",
     "descending",
     "enqueue",
+    "export",
     "index",
     "init_keys",
     "library_version",
@@ -200,6 +203,7 @@ __all__ = [
     "save_version",
     "set_timer",
     "shard_of",
+    "sql",
     "table",
     "task",
 ]

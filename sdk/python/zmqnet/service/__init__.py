@@ -3,6 +3,7 @@
 
     testing       Sandbox, which runs a class in a unit test
     opening       open() and open_all(), and their settings
+    reports       sql() and export(), which run the command
     handle        calls with their retries
     host          the thread that runs the replica while this worker is elected
     election      which worker that is: the locks and files in the service's directory
@@ -15,7 +16,7 @@
     deadline      interrupts a call that runs too long
     metrics       the counters of calls, and the text for /metrics
     admin         the requests of the operator's tools
-    exchange      export and import
+    exchange      import
     deferred      set_timer(), cancel_timer() and enqueue()
     idempotency   idempotency keys
     deploy        how a release takes effect: new fields, indexes and migrations
@@ -48,6 +49,7 @@ from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task
 from .methods import command, context, migration, periodic, query, task
 from .opening import AsyncServices, Services, open, open_all
 from .replica import Leadership
+from .reports import export, sql
 from .state import delete_removed, removed
 from .tables import Index, Range, Table, View, index, table
 
@@ -77,6 +79,7 @@ __all__ = [
     "delete_removed",
     "descending",
     "enqueue",
+    "export",
     "index",
     "migration",
     "open",
@@ -85,6 +88,7 @@ __all__ = [
     "query",
     "removed",
     "set_timer",
+    "sql",
     "table",
     "task",
 ]

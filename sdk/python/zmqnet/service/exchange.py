@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The state of a service as JSON Lines: docs/guides/service-data.md has the format.
+"""Imports JSON Lines: docs/guides/service-data.md has the format.
 
 An import takes many transactions, so the stored schema marks it as unfinished until the last one.
 Meanwhile the service runs no calls and no work. The leader checks each line and computes the index
@@ -48,15 +48,16 @@ CLASS_NAMES = {
 }
 
 
-# ---- export ----
+# ---- from the checked copy to the service ----
 
 
 def count_lines(store: Store) -> int:
     return 2 + sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
 
 
-def export_lines(store: Store) -> typing.Iterator[bytes]:
-    """It copies the stored JSON without a class, so it includes fields that no release knows."""
+def lines_of(store: Store) -> typing.Iterator[bytes]:
+    """The lines that an import sends to the service, after it has checked and migrated the file in
+    memory. They are those that `zmqnet export` would write for this store."""
     schema = read_schema(store)
     yield to_json({"type": "schema", **{key: schema[key] for key in MEMBERS["schema"][0]}})
     for key, text in store.scan(*layout.range_of(layout.FIELD)):

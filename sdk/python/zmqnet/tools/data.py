@@ -11,15 +11,13 @@ import itertools
 import os
 import secrets
 import sys
-import tempfile
 import time
 import typing
 
 from pydantic_core import from_json, to_json
 
-from .. import _native as lib
 from ..results import Error, Refused
-from ..service import exchange, layout, opening, work
+from ..service import exchange, layout, opening, reports, work
 from ..service.catalog import read_schema
 from ..service.election import services_in
 from ..service.executor import decode_args
@@ -51,37 +49,16 @@ def summary_of(store: Store) -> str:
 # ---- export ----
 
 
-@contextlib.contextmanager
-def replacing(path: str) -> typing.Iterator[typing.IO[bytes]]:
-    """A regular file is replaced only by a complete one, which only its owner can read."""
-    if path == "-" or (os.path.exists(path) and not os.path.isfile(path)):
-        with open(os.dup(sys.stdout.fileno()) if path == "-" else path, "wb") as stream:
-            yield stream
-        return
-    directory, name = os.path.split(os.path.realpath(path))
-    fd, draft = tempfile.mkstemp(".partial", f"{name}.", directory)
-    try:
-        with open(fd, "wb") as file:
-            yield file
-            file.flush()
-            os.fsync(fd)
-        os.replace(draft, os.path.join(directory, name))
-    except BaseException:
-        os.unlink(draft)
-        raise
-
-
 def export(arguments: argparse.Namespace) -> None:
-    target, backup, path = Target(arguments), arguments.backup, arguments.file
-    if backup and os.path.realpath(backup) == os.path.realpath(path):
-        raise Error(f"the export would replace the backup {backup}. Name another file", lib.ECONFIG)
-    with replacing(path) as file:
-        store = copy_state(target, backup)
-        lines = progress(
-            exchange.export_lines(store), "wrote {} lines", exchange.count_lines(store)
-        )
-        file.writelines(line + b"\n" for line in lines)
-    say(f"exported {target.name} ({summary_of(store)})")
+    """Finds the service, and then becomes `zmqnet export`."""
+    target = Target(arguments)
+    if arguments.backup:
+        options = [f"--backup={arguments.backup}", f"--log-name={target.name}"]
+    else:
+        target.query({"schema": None})  # explains better why a service does not answer
+        options = reports.options_for(target.settings, target.name)
+    command = [reports.find_command(), "export", "--jsonl", *options, "--", arguments.file]
+    os.execve(command[0], command, reports.environment())
 
 
 # ---- import ----
@@ -103,7 +80,7 @@ def import_(arguments: argparse.Namespace) -> None:
             options = target.options | {"replica": True, "paused": True}
             stack.enter_context(opening.open_all(*target.classes, **options))
         total = exchange.count_lines(store)
-        load_lines(progress(exchange.export_lines(store), "sent {} lines", total), target.command)
+        load_lines(progress(exchange.lines_of(store), "sent {} lines", total), target.command)
     say(f"imported {target.name} ({summary_of(store)})")
 
 
