@@ -66,7 +66,8 @@ summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found(), 'sqlite'
 
 public_inc = include_directories('include')
 public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_txn.h',
-                       'include/zmqnet_health.h', 'include/zmqnet_test.h')
+                       'include/zmqnet_service.h', 'include/zmqnet_health.h',
+                       'include/zmqnet_test.h')
 if microhttpd_dep.found()
   public_headers += files('include/zmqnet_http.h')
 endif
@@ -158,6 +159,11 @@ if get_option('tests') and not meson.is_subproject()
     link_with: zmqnet_test_so)
 
   executable('log-counter', 'examples/log_counter.c', include_directories: public_inc, link_with: zmqnet_so)
+  executable('service-counter', 'examples/service_counter.c',
+    include_directories: public_inc,
+    override_options: 'c_std=c11',
+    c_args: '-U_GNU_SOURCE',
+    link_with: zmqnet_so)
   executable('counter-test', 'tests/programs/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('planted-test', 'tests/programs/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: zmqnet_test_so)

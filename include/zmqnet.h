@@ -1234,6 +1234,14 @@ struct zmqnet_raft_status {
     /* The text of the event that keeps this replica from becoming ready, or "". That event is
      * either fatal or of the kind WAITING. Always "" in zmqnet_raft_status_get(). */
     const char *blocker;
+
+    /* The next three fields describe this replica's scheduled backups. */
+    uint64_t backup_index; /* the last entry of the newest backup, or 0 if none is known */
+    /* Four attempts in a row have failed, or the backup is late by one interval. For this purpose,
+     * an interval counts as at least a minute and at most an hour. */
+    bool backup_overdue;
+    /* Why the last attempt has failed, or "". It is always "" in zmqnet_raft_status_get(). */
+    const char *backup_error;
 };
 
 /* Get the i-th member from the status of a log.

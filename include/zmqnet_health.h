@@ -76,6 +76,7 @@ enum zmqnet_verdict {
     X(DISK_FULL, 29, "disk_full", DEGRADED)                                                        \
     X(STORE_FULL, 30, "store_full", DEGRADED)                                                      \
     X(SNAPSHOTS_FAIL, 31, "snapshots_fail", DEGRADED)                                              \
+    X(BACKUP_OVERDUE, 44, "backup_overdue", DEGRADED)                                              \
     X(TIME_STOPPED, 32, "time_stopped", DEGRADED)                                                  \
     X(CLOCK_SKEW, 33, "clock_skew", DEGRADED)                                                      \
     X(LARGE_PACKETS_LOST, 34, "large_packets_lost", DEGRADED)                                      \

@@ -12,8 +12,9 @@
  *   itself. Every replica runs each append, and runs it again whenever it replays the log, so
  *   `apply` must be deterministic.
  *
- * Everything in this header applies to both kinds of program, unless its comment says otherwise. A
- * typical program makes these calls:
+ * Everything in this header applies to both kinds of program, unless its comment says otherwise.
+ * Most programs open their replica with zmqnet_service.h. A program that needs more control makes
+ * these calls:
  *
  *     zmqnet_raft_open_node(&node, peers, &options, ...);    open a replica
  *     zmqnet_raft_open(&raft, node, &log, ...);              open the log and its data directory
@@ -213,6 +214,15 @@ struct zmqnet_shard {
 
 /* ---- a log ---------------------------------------------------------------------------------- */
 
+/* Scheduled backups (docs/guides/backup.md). Never grows. */
+struct zmqnet_backup_schedule {
+    /* The directory, or NULL for no scheduled backups. It is created if its parent exists. Other
+     * logs and replicas may use the same directory. */
+    const char *dir;
+    uint32_t interval_s; /* the time between two backups, at most a year; 0 selects a day */
+    uint32_t keep;       /* the number of backups to keep, at most 1000; 0 selects 7 */
+};
+
 /* The options of a log. `data_dir` is always required.
  *
  * - A service must set `execute`, and may set `records_bytes_max`.
@@ -283,8 +293,9 @@ struct zmqnet_raft_options {
      * also be deterministic, so that every replica gets the same result. Use no random numbers, and
      * no clock other than entry->time_us.
      *
-     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback. If
-     * the reply exceeds ZMQNET_ENTRY_MAX, the caller gets ZMQNET_EREPLY.
+     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback (see
+     * zmqnet_raft_copy_reply()). If the reply exceeds ZMQNET_ENTRY_MAX, the caller gets
+     * ZMQNET_EREPLY.
      *
      * Returns 0 or a code in 1..ZMQNET_CODE_MAX, which is passed to the caller. Any other value
      * counts as 1, with two exceptions:
@@ -303,8 +314,8 @@ struct zmqnet_raft_options {
      * includes everything that was acknowledged anywhere before the query arrived. If `query` is
      * NULL, queries fail with ZMQNET_ENOLOG.
      *
-     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback. The
-     * reply may be as long as a message.
+     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback (see
+     * zmqnet_raft_copy_reply()). The reply may be as long as a message.
      *
      * Returns 0 or a code in 1..ZMQNET_CODE_MAX, which is passed to the caller. Any other value
      * counts as 1, with three exceptions:
@@ -481,8 +492,8 @@ struct zmqnet_raft_options {
      * not be deterministic. After a change of leader, it may run again for the same append, but at
      * most one run commits. Therefore, keep all state in the records, and cause no other effects.
      *
-     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback. A
-     * reply that exceeds ZMQNET_ENTRY_MAX aborts the transaction.
+     * To reply, set *reply and *reply_bytes. The bytes must stay valid until the next callback (see
+     * zmqnet_raft_copy_reply()). A reply that exceeds ZMQNET_ENTRY_MAX aborts the transaction.
      *
      * The return value decides the outcome:
      * - 0 commits the writes.
@@ -507,7 +518,31 @@ struct zmqnet_raft_options {
      * node's logs that use this default. If all logs of a node set a limit, the node sizes its
      * buffers for five times their sum. */
     uint64_t records_bytes_max;
+
+    /* ---- for both kinds of program, but not for sharded logs ---- */
+
+    /* Take backups regularly. Each replica that holds the state writes and verifies its own
+     * backups. It removes its oldest backup of the present log id only after a newer one is
+     * durable, and never removes any other file. A backup fails rather than take disk space that
+     * the log needs. A failed backup is retried, and does not stop the log. The status shows
+     * whether a backup is overdue. */
+    struct zmqnet_backup_schedule backups;
 };
+
+/* Copy the reply of `execute`, `apply` or `query`. A reply must outlive its callback, so a reply in
+ * a local variable needs this function:
+ *
+ *     char text[32];
+ *     int n = snprintf(text, sizeof text, "%ld", value);
+ *     return zmqnet_raft_copy_reply(text, (size_t)n, reply, reply_bytes);
+ *
+ * data       `bytes` bytes. May be NULL if `bytes` is 0.
+ * reply, reply_bytes  the callback's parameters, which receive the copy. The log owns the copy,
+ *            and frees it after it has been used, or when the callback makes another copy.
+ * Returns 0, or ZMQNET_EREPLY if memory runs out or the thread is not running a callback. The
+ * callback may return either value. Does not block. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_copy_reply(const void *data, size_t bytes,
+                                                     const void **reply, size_t *reply_bytes);
 
 /* Get the program version in effect in the state that is being saved. A hand-written state machine
  * calls this function in `save_begin` or `save` to choose the snapshot format. `load` will receive

@@ -33,9 +33,11 @@ layer_table = [
   ['log/calls',      ['log/actor', 'records'],                     [threads_dep, xxhash_dep]],
   ['log/apply',      ['log/calls'],                                [threads_dep, xxhash_dep]],
   ['log/group',      ['log/apply'],                                [threads_dep, xxhash_dep]],
-  ['log/host',       ['log/group'],                                [threads_dep]],
+  ['log/backup',     ['log/protocols', 'disk/files', 'mesh/api'],  [threads_dep]],
+  ['log/host',       ['log/group', 'log/backup'],                  [threads_dep]],
   ['log/api',        ['log/host'],                                 [threads_dep]],
   ['log/admin',      ['log/api'],                                  [threads_dep]],
+  ['service',        ['log/admin'],                                [jansson_dep, threads_dep]],
 ]
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 

@@ -91,6 +91,12 @@ const RULES = {
     restore: TEXT,
     restoreAsCopy: FLAG,
     restoreOtherLog: FLAG,
+    backups: [isPlain, 'a plain object such as { dir: "/var/backups/shop" }'],
+    every: [
+        (value) => isBetween(value / 1000, 1, 366 * 86400) && typeof value === "number",
+        "a whole number of seconds up to a year, in milliseconds",
+    ],
+    keep: whole(1, 1000),
     clients: FLAG,
     leases: FLAG,
     stopOnDivergence: FLAG,
@@ -198,6 +204,14 @@ export function checkOptions(given = {}, names, rules = RULES) {
             );
     for (const name of names) if (options[name] !== undefined) check(name, options[name], rules);
     return options;
+}
+
+/* Returns a copy of the option `backups`, which may be undefined. */
+export function checkBackups(given) {
+    if (given === undefined) return undefined;
+    const backups = checkOptions(given, ["dir", "every", "keep"]);
+    if (!backups.dir) throw new TypeError("`backups` needs `dir`, the directory for the backups");
+    return backups;
 }
 
 /* A copy, since a call may wait while the program reuses its buffer. */

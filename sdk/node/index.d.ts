@@ -370,6 +370,12 @@ export interface LogStatus {
     waitingS: number;
     /** Why the log waits for an operator or has stopped at this replica, or "". */
     blocker: string;
+    /** The last entry of this replica's newest scheduled backup, or 0. */
+    backupIndex: number;
+    /** Whether a scheduled backup of this replica is overdue. */
+    backupOverdue: boolean;
+    /** Why the last scheduled backup has failed, or "". */
+    backupError: string;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;
@@ -819,6 +825,19 @@ export class Shards {
     readonly stateClass: new (shard: Shard) => ShardState;
 }
 
+/** Each replica that holds the state writes its own backups, and removes the oldest one after a
+ * newer one is safe. */
+export interface BackupSchedule {
+    /** The directory, which is created if its parent exists. Several services and replicas may use
+     * the same directory. */
+    dir: string;
+    /** The milliseconds between two backups. They must be a whole number of seconds, and at most a
+     * year. The default is a day. */
+    every?: number;
+    /** How many backups each replica keeps, from 1 to 1000. The default is 7. */
+    keep?: number;
+}
+
 export interface LogOptions {
     state: State | Shards;
     /** The name of the log. By default, the log is unnamed. */
@@ -841,6 +860,8 @@ export interface LogOptions {
     restoreAsCopy?: boolean;
     /** Allow `restore` to be the backup of a log with a different name. */
     restoreOtherLog?: boolean;
+    /** Take backups regularly. A sharded log cannot have this option. */
+    backups?: BackupSchedule;
     /** Whether clients may append and read. The default is true. */
     clients?: boolean;
     /** Enable leader leases. Reads become faster, but their correctness then depends on clocks. */

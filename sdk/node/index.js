@@ -26,6 +26,7 @@ export {
     index,
     open,
     openAll,
+    openBackup,
     removed,
     service,
     setTimer,

@@ -3,7 +3,7 @@
  * which waits for an answer: an object with a `code`, or a string as the reply with the code 0. */
 import { types } from "node:util";
 import { addon } from "./addon.cjs";
-import { Shards, Transactions, checkOptions, toBytes } from "./arguments.js";
+import { Shards, Transactions, checkBackups, checkOptions, toBytes } from "./arguments.js";
 import { MeshError, Refused, STATUS, Stop, checkCode, printError } from "./errors.js";
 
 export const LOG_OPTIONS = [
@@ -17,6 +17,7 @@ export const LOG_OPTIONS = [
     "restore",
     "restoreAsCopy",
     "restoreOtherLog",
+    "backups",
     "clients",
     "leases",
     "stopOnDivergence",
@@ -140,7 +141,7 @@ export class Log {
         this.number = number;
         this.name = log;
         this.dataDir = dataDir ?? [replicaName, log, "log"].filter(Boolean).join(".");
-        this.#options = options;
+        this.#options = { ...options, backups: checkBackups(options.backups) };
         this.#state = state;
     }
 
@@ -149,6 +150,9 @@ export class Log {
         addon.openLog(native, this.number, {
             ...this.#options,
             dataDir: this.dataDir,
+            backupDir: this.#options.backups?.dir,
+            backupSeconds: (this.#options.backups?.every ?? 0) / 1000,
+            backupsKept: this.#options.backups?.keep,
             clients: this.#options.clients ?? true,
             hasQuery: this.#methods.query !== undefined,
             hasSync: this.#methods.sync !== undefined,

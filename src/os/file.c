@@ -9,6 +9,18 @@
 
 #include "os/fs.h"
 
+int zn_file_absolute(const char *path, char *absolute)
+{
+    char working[PATH_MAX] = "";
+    if (path[0] != '/' && !zn_fs_realpath(".", working))
+        return -1;
+    const char *slash = working[0] && working[1] ? "/" : "";
+    if (snprintf(absolute, PATH_MAX, "%s%s%s", working, slash, path) < PATH_MAX)
+        return 0;
+    errno = ENAMETOOLONG;
+    return -1;
+}
+
 int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *text_bytes,
                  struct stat *file)
 {

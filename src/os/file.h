@@ -11,6 +11,10 @@
 int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *text_bytes,
                  struct stat *file);
 
+/* Writes `path` to `absolute`, a buffer of PATH_MAX bytes, behind the working directory if `path`
+ * is relative. The file need not exist. Returns 0, or -1 with errno. */
+int zn_file_absolute(const char *path, char *absolute);
+
 /* Returns whether root owns the file. An owner that is not mapped into this user namespace counts
  * as root. */
 bool zn_file_is_of_root(const struct stat *file);

@@ -11,6 +11,7 @@ sources = {
   'memory.c': [],
   'poller.c': [],
   'process.c': ['cold'],
+  'program.c': ['cold'],
   'resolver.c': ['cold'],
   'signals.c': ['cold'],
   'socket.c': [],

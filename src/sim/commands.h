@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The operator's commands. They use the same code in src/log/admin as the verbs of src/tools/cli.
+ * The operator's commands. They use the same code in src/log as the verbs of src/tools/cli.
  * Each command opens a new client at the console, and is repeated until it succeeds. The check of
  * liveness requires it to succeed once the faults have stopped.
  */

@@ -72,6 +72,7 @@ static void draw(struct sim_plan *plan, uint32_t seed)
     sim_swarm_draw_program_kind(plan);
     sim_swarm_draw_health(plan);
     sim_swarm_draw_runner(plan);
+    sim_swarm_draw_backups(plan);
 }
 
 static void check_that_calls_succeed(void)

@@ -33,6 +33,8 @@
 #define SIM_RECORD_KEYS_MAX 1024 /* enough for a tree with three levels */
 #define SIM_STEPS_MAX 128
 #define SIM_GOALS_MAX 8
+#define SIM_BACKUPS_KEPT 2
+#define SIM_BACKUPS_DIR "/data/backups"
 
 /* The settings of a plan. Each row contains the name, the default, the minimum and the maximum. */
 #define SIM_SETTINGS(X)                                                                            \
@@ -62,6 +64,8 @@
     /* If not 0, the logs have a runner, which waits up to this long and changes the thread. */    \
     X(runner_ms, 0, 0, 10000)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
+    /* The interval of scheduled backups, which a sharded log does not take; 0 means none. */      \
+    X(backups_s, 0, 0, 3600)                                                                       \
     X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
     /* The number of different keys that transactions write. */                                    \
     X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX)                                                     \

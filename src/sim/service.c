@@ -403,6 +403,9 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     if (sim_is_sharded()) {
         options.create_shard = create_shard;
         options.drop_shard = drop_shard;
+    } else if (sim_world.plan->backups_s > 0) {
+        options.backups = (struct zmqnet_backup_schedule){
+            SIM_BACKUPS_DIR, sim_world.plan->backups_s, SIM_BACKUPS_KEPT};
     }
     int rc = zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
     if (rc == 0 && sim_world.plan->runner_ms > 0)

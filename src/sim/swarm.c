@@ -1002,6 +1002,14 @@ void sim_swarm_draw_health(struct sim_plan *plan)
         plan->checks_health = 1;
 }
 
+void sim_swarm_draw_backups(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 3);
+    if (plan->backups_s == 0 && plan->checks_costs == 0 && one_in(&r, 8))
+        plan->backups_s = PICK(&r, 1, 3, 10);
+}
+
 /* ---- for the programs of users ---- */
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

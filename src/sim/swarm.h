@@ -26,6 +26,8 @@ void sim_swarm_draw_program_kind(struct sim_plan *plan);
 void sim_swarm_draw_runner(struct sim_plan *plan);
 /* Makes the operator of one seed in four read the health report. */
 void sim_swarm_draw_health(struct sim_plan *plan);
+/* Turns on scheduled backups in some plans, without changing anything else. */
+void sim_swarm_draw_backups(struct sim_plan *plan);
 /* sim_swarm_draw_for_user() draws a plan for a user's program with these traits. The plan is short,
  * and contains only faults that a program can notice. */
 struct sim_traits {

@@ -64,6 +64,7 @@ static void make_plain(Zmqnet__Wire__Body *b)
         v->logs[i]->yielded = v->logs[i]->yielded != 0;
         v->logs[i]->short_of_space = v->logs[i]->short_of_space != 0;
         v->logs[i]->conflict = v->logs[i]->conflict != 0;
+        v->logs[i]->backup_overdue = v->logs[i]->backup_overdue != 0;
     }
     for (size_t i = 0; i < v->n_counters; i++)
         forget_unknown(&v->counters[i]->base);

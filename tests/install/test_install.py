@@ -60,7 +60,13 @@ def _installed(tmp_path_factory):
 
 
 HEADERS = {
-    "libzmqnet.so.3": ("zmqnet.h", "zmqnet_health.h", "zmqnet_raft.h", "zmqnet_txn.h"),
+    "libzmqnet.so.3": (
+        "zmqnet.h",
+        "zmqnet_health.h",
+        "zmqnet_raft.h",
+        "zmqnet_service.h",
+        "zmqnet_txn.h",
+    ),
     "libzmqnet-http.so.3": ("zmqnet_http.h",),
 }
 

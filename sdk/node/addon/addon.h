@@ -55,6 +55,12 @@
     /* backup.c */                                                                                 \
     X(cancel_backup, cancelBackup) /* handle */                                                    \
     X(backup, backup)              /* handle, call, timeout, path, logName */                      \
+    /* service.c; `variables` is process.env */                                                    \
+    X(find_settings, findSettings)        /* services, options, variables */                       \
+    X(find_log_defaults, findLogDefaults) /* variables */                                          \
+    X(check_directory, checkDirectory)    /* directory, services */                                \
+    X(make_solo_peers, makeSoloPeers)     /* directory, needsPort */                               \
+    X(read_backup, readBackup)            /* path, function */                                     \
     /* locks.c */                                                                                  \
     X(set_lock, setLock)   /* fd, byte, kind */                                                    \
     X(is_locked, isLocked) /* fd, byte */                                                          \

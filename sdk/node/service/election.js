@@ -21,21 +21,15 @@
  *     peers.json     without a peers file of the program: that of the one replica, beside keys/
  */
 import cluster from "node:cluster";
-import { randomInt } from "node:crypto";
 import * as fs from "node:fs";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { isMainThread } from "node:worker_threads";
 import { addon } from "../addon.cjs";
 import { STATUS, errorOf } from "../errors.js";
-import { initKeys, readPeers } from "../nodes.js";
 import { own } from "./catalog.js";
 
-export const SOLO = "solo"; // the name of a replica without a peers file
-const SOLO_PORTS = [10000, 20000]; // in the ephemeral range, a client could connect to itself
-const PORT_TRIES = 100;
 const RESPAWN_MS = 3000; // rule 3: a server replaces a worker sooner
 const SETTLE_MS = 300; // rule 2: the time for other remaining processes to outbid a new claim
 const SET_UP_POLL_MS = 5;
@@ -234,19 +228,7 @@ export class Election {
 
     /* Unless they exist. `needsPort`: the replica is about to listen. */
     makePeers({ needsPort }) {
-        return this.#setUp(async () => {
-            const existing = this.#read("peers.json");
-            if (existing && (!needsPort || (await isFree(readPeers(existing).replicas[0].port))))
-                return;
-            const peers = existing ?? { replicas: [{ name: SOLO }] };
-            peers.replicas[0].address = `127.0.0.1:${await freePort()}`;
-            this.#write("peers.json", peers, (draft) => {
-                if (existing) return;
-                // Those of a try that was killed.
-                fs.rmSync(this.#path("keys"), { recursive: true, force: true });
-                initKeys(draft, this.#path("keys"));
-            });
-        });
+        return this.#setUp(() => addon.makeSoloPeers(this.#directory, needsPort));
     }
 
     /* ---- files ---- */
@@ -274,10 +256,9 @@ export class Election {
         }
     }
 
-    #write(name, value, complete = undefined) {
+    #write(name, value) {
         const draft = this.#path(`${name}.new`);
         fs.writeFileSync(draft, JSON.stringify(value, null, 4) + "\n", { mode: 0o600 });
-        complete?.(draft);
         fs.renameSync(draft, this.#path(name));
     }
 }
@@ -286,51 +267,4 @@ export function servicesIn(directory) {
     const log = join(directory, "log");
     const entries = fs.existsSync(log) ? fs.readdirSync(log) : [];
     return entries.filter((name) => name.startsWith("raft-")).map((name) => name.slice(5));
-}
-
-/* Throws if the directory has the data of another service, or of an unnamed log. The library
- * would start a second, empty log beside that data. */
-export function checkDirectory(directory, services) {
-    if (fs.existsSync(join(directory, "log/raft")))
-        throw errorOf(
-            STATUS.ECONFIG,
-            `${directory} contains an unnamed log, which a service cannot read. ` +
-                "Nothing was changed. Use another data directory",
-        );
-    const stored = servicesIn(directory);
-    const unopened = stored.find((name) => !services.includes(name));
-    const added = services.find((name) => !stored.includes(name));
-    if (!unopened || !added) return;
-    const program = services.length === 1 ? `"${unopened}"` : `{ ${added}: "${unopened}" }`;
-    throw errorOf(
-        STATUS.ECONFIG,
-        `${directory} has the data of the service ${unopened}, and not of ${added}. If you have ` +
-            `renamed the service, open it with \`program: ${program}\`. ${SEVERAL}. If ` +
-            `${unopened} is no longer needed, run ` +
-            `\`zmqnet remove ${directory}/log --log-name ${unopened}\``,
-    );
-}
-
-function isFree(port) {
-    return new Promise((resolve, reject) => {
-        const probe = createServer((socket) => socket.destroy()); // of a client that dials already
-        probe.on("error", (error) =>
-            error.code === "EADDRINUSE" ? resolve(false) : reject(error),
-        );
-        // A worker of a cluster would otherwise have its primary listen.
-        probe.listen({ host: "127.0.0.1", port, exclusive: true }, () =>
-            probe.close(() => resolve(true)),
-        );
-    });
-}
-
-async function freePort() {
-    for (let i = 0; i < PORT_TRIES; i++) {
-        const port = randomInt(...SOLO_PORTS);
-        if (await isFree(port)) return port;
-    }
-    const text =
-        `no port from ${SOLO_PORTS.join(" to ")} is free. Choose a port in a peers ` +
-        "file, and pass that file as `peers`";
-    throw errorOf(STATUS.EADDRINUSE, text);
 }

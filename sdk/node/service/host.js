@@ -10,12 +10,13 @@
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { addon } from "../addon.cjs";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { explain, reword } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { isOutage } from "../watch.js";
 import { merge } from "./deploy.js";
-import { Election, SEVERAL, checkDirectory, servicesIn } from "./election.js";
+import { Election, SEVERAL, servicesIn } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
 import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
 
@@ -133,7 +134,7 @@ export class Host {
         if (!isSolo && !asksForPeers && !mayBeMember) checkListed(peers, name);
         if (isCandidate) this.#checkNeighbours();
         if (isSolo || isCandidate) {
-            checkDirectory(directory, this.#programs);
+            addon.checkDirectory(directory, this.#programs);
             this.#election = new Election(directory, codeOf(this.#services));
         }
         if (isSolo) await this.#election.makePeers({ needsPort: false });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /// <reference types="node" />
-import { Client, Health, Leadership, MeshError } from "../index.js";
+import { BackupSchedule, Client, Health, Leadership, MeshError } from "../index.js";
 
 /* ---- defining a service ---- */
 
@@ -491,6 +491,8 @@ export interface OpenOptions {
     /** Make the restored log a copy that never supersedes the original, as for staging. The default
      * is `$ZMQNET_RESTORE_AS_COPY`. */
     restoreAsCopy?: boolean;
+    /** Take backups regularly. The default is `$ZMQNET_BACKUPS`, or no backups. */
+    backups?: BackupSchedule;
     /** The name under which the data is stored, by default the service's `name`. If you rename the
      * service, give its old name here. */
     program?: string;
@@ -677,6 +679,32 @@ export function openAll<const Definitions extends readonly Definition<any, any>[
     definitions: Definitions,
     options?: OpenAllOptions,
 ): Promise<{ -readonly [I in keyof Definitions]: Service<Definitions[I]> }>;
+
+/** The queries of a service, as synchronous functions that read a backup. */
+export type Backup<Queries extends Methods> = {
+    readonly [Name in keyof Queries]: (
+        ...args: Parameters<Queries[Name]>
+    ) => Returned<ReturnType<Queries[Name]>>;
+};
+
+/**
+ * Load a backup of a service into memory, and return the service's queries on it. No replica is
+ * involved, no timer and no task runs, and the file is not changed. If the definition has
+ * migrations or indexes that the backup lacks, they are applied to the copy in memory. The call
+ * blocks the event loop while it reads the file.
+ *
+ * @param options `program` is the name under which the data is stored, as for {@link open}
+ * @throws {MeshError} if the file is not a valid backup of this service, or if the definition would
+ * misread it
+ * @throws {Failed} if a migration fails
+ * @example
+ * const order = openBackup(Shop, "monday.backup").order({ id: 4711 });
+ */
+export function openBackup<Commands extends Methods, Queries extends Methods>(
+    definition: Definition<Commands, Queries>,
+    path: string,
+    options?: { program?: string },
+): Backup<Queries>;
 
 export {};
 

@@ -3,6 +3,7 @@
  * A replicated service as one object, on top of Client and Replica. index.d.ts documents all that
  * is public, and docs/reference/service-protocol.md the formats. A module uses only later ones:
  *
+ *     backups       openBackup(), which reads a backup with a definition
  *     testing       sandbox(), which runs a service in a unit test
  *     opening       open() and openAll(), and their options
  *     reports       sql() and exportData(), which run the command
@@ -38,6 +39,7 @@
  *     watchdog      kills the process if a timer or a task has frozen it
  *     context       context()
  */
+export { openBackup } from "./backups.js";
 export { context } from "./context.js";
 export { index, table } from "./declarations.js";
 export { cancelTimer, enqueue, setTimer } from "./deferred.js";

@@ -196,9 +196,9 @@ class RunningService {
 
     /* The options of its log. */
     logIn(dataDir) {
-        const { program, replace, restore, restoreAsCopy, recordsBytesMax } = this.#hosted;
+        const { program, replace, restore, restoreAsCopy, backups, recordsBytesMax } = this.#hosted;
         const state = transactionsOf(this.#executor, recordsBytesMax);
-        return { state, dataDir, log: program, program, replace, restore, restoreAsCopy };
+        return { state, dataDir, log: program, program, replace, restore, restoreAsCopy, backups };
     }
 
     start(replica) {

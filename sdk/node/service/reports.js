@@ -19,7 +19,7 @@ const STATUSES = new Map([
     ["security", STATUS.ESECURITY],
 ]);
 
-/* The result of optionsFor() for each open service, by its client. These functions are not methods
+/* The result of routesTo() for each open service, by its client. These functions are not methods
  * of a service, because they would take their names from the service's own commands. */
 export const places = new WeakMap();
 
@@ -49,9 +49,14 @@ function jsonOf(value) {
 
 /* ---- the command ---- */
 
-/* The options with which the command reaches this running service. */
-export function optionsFor({ peers, keyFile }, name) {
-    return [`--peers=${peers}`, `--log-name=${name}`, ...(keyFile ? [`--key=${keyFile}`] : [])];
+/* The options with which the command reaches this running service, in the order of preference. Like
+ * a call, the command uses the network while the local replica is down. */
+export function routesTo({ peers, keyFile, directory, isSolo, usesSocket, asksForPeers }, name) {
+    const key = keyFile ? [`--key=${keyFile}`] : [];
+    const local = [`--data=${directory}`, `--log-name=${name}`];
+    const network = [`--peers=${peers}`, `--log-name=${name}`, ...key];
+    if (asksForPeers || isSolo) return [local];
+    return usesSocket ? [local, network] : [network];
 }
 
 /* Starts the command, without the variables that it would take for its own options. */
@@ -80,11 +85,22 @@ async function readLines(stream) {
 /* Returns the objects that the command prints before its verdict. */
 async function run(verb, source, operands, given) {
     const { signal } = checkOptions(given, ["signal"], SERVICE_RULES);
-    const place = typeof source === "string" ? [`--backup=${source}`] : places.get(source?.client);
-    if (!place)
+    const routes =
+        typeof source === "string" ? [[`--backup=${source}`]] : places.get(source?.client);
+    if (!routes)
         throw new TypeError("the source must be a result of open(), or the path of a backup");
+    for (const route of routes) {
+        try {
+            return await runWith(route, verb, operands, signal);
+        } catch (error) {
+            if (error?.status !== STATUS.ENEVERSENT || route === routes.at(-1)) throw error;
+        }
+    }
+}
+
+async function runWith(route, verb, operands, signal) {
     signal?.throwIfAborted();
-    const words = [verb, "--json", "--quiet", ...place, "--", ...operands];
+    const words = [verb, "--json", "--quiet", ...route, "--", ...operands];
     const child = await startCommand(words, ["ignore", "pipe", "pipe"]);
     const stop = () => child.kill(); // SIGTERM lets the command remove its temporary files
     if (signal?.aborted) stop();

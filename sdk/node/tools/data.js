@@ -5,18 +5,19 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { MeshError } from "../errors.js";
 import { Catalog, readSchema, splitRow } from "../service/catalog.js";
+import { deployOn } from "../service/backups.js";
 import { servicesIn } from "../service/election.js";
 import { END, countLines, linesOfStore } from "../service/exchange.js";
 import { storedArguments, textOf } from "../service/executor.js";
 import { FIELD, OUTCOME, TABLE, WORK, rangeOf } from "../service/layout.js";
 import { start } from "../service/opening.js";
 import { STEP_MS } from "../service/replica.js";
-import { optionsFor, startCommand } from "../service/reports.js";
+import { routesTo, startCommand } from "../service/reports.js";
 import { Rows } from "../service/rows.js";
 import { MemoryStore } from "../service/store.js";
 import { at } from "../service/values.js";
 import { PERIODIC, itemsInOrder } from "../service/work.js";
-import { copyState, deployOn, linesOf } from "./copies.js";
+import { copyState, linesOf } from "./copies.js";
 import { print, progress, say, withCommas } from "./output.js";
 
 /* Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB. */
@@ -47,7 +48,7 @@ export async function exportData(target, { backup, file }) {
     if (backup === undefined) await target.query({ schema: null }); // explains a failure better
     const place =
         backup === undefined
-            ? optionsFor(target.settings, target.name)
+            ? routesTo(target.route, target.name).at(-1)
             : [`--backup=${backup}`, `--log-name=${target.name}`];
     const child = await startCommand(["export", "--jsonl", ...place, "--", file], "inherit");
     for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));

@@ -101,8 +101,6 @@ async function main() {
     const hasModule = subcommand.needsModule || args.service.includes(":");
     const loaded = hasModule ? await load(args.service) : {};
     const copy = hasModule ? await copyOf(loaded.definition, args.service) : "";
-    const bundled = inPackage("bin/zmqnet");
-    args.command = existsSync(bundled) ? fileURLToPath(bundled) : "zmqnet";
     const { Target } = await import(inPackage(`${copy}tools/target.js`));
     const [module, name] = subcommand.run;
     const functions = await import(inPackage(`${copy}tools/${module}`));

@@ -57,7 +57,7 @@ export class Target {
         return Boolean(this.options.dataDir || env.ZMQNET_DATA);
     }
 
-    get #route() {
+    get route() {
         const { settings } = this;
         if (!this.#usesOnlySocket(settings)) return settings;
         return { ...settings, peers: settings.directory, asksForPeers: true };
@@ -66,7 +66,7 @@ export class Target {
     /* Returns the same client each time. */
     async connect() {
         if (this.#client) return this.#client;
-        const route = this.#route;
+        const route = this.route;
         if ((route.asksForPeers || route.isSolo) && !existsSync(route.directory))
             throw usageError(
                 `there is no service in ${route.directory}. Give the peers file of ${this.name} ` +
@@ -79,7 +79,7 @@ export class Target {
     }
 
     #notRunning(error) {
-        const text = `${this.name} does not answer through ${this.#route.peers}`;
+        const text = `${this.name} does not answer through ${this.route.peers}`;
         return errorOf(
             error.status,
             `${text}, but this tool needs a running service: ${error.message}`,
@@ -104,7 +104,7 @@ export class Target {
         try {
             return String((await call({ client }, JSON.stringify(request), { timeout })).reply);
         } catch (error) {
-            const { asksForPeers, peers } = this.#route;
+            const { asksForPeers, peers } = this.route;
             const option = asksForPeers ? "--data" : "-p";
             if (error.status === STATUS.ENOLOG)
                 throw usageError(

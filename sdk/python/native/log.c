@@ -298,6 +298,7 @@ static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
                             "leases",
                             "stop_on_divergence",
                             "records_bytes_max",
+                            "backups",
                             NULL};
     struct zmqnet_raft_options options = {0};
     struct py_node *node;
@@ -306,12 +307,13 @@ static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
     unsigned long long records_bytes_max;
     if (log->node)
         return PyErr_Format(PyExc_ValueError, "the log is already open");
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&O!pO&O&O&IIpO&pppppK", names, py_to_node,
-                                     &node, &PyDict_Type, &callbacks, &has_digest, py_to_name,
-                                     &options.data_dir, py_to_name, &options.name, py_to_name,
-                                     &options.program, &options.version, &options.announced_version,
-                                     &replace, py_to_name, &options.restore, &as_copy, &other_log,
-                                     &clients, &leases, &stops, &records_bytes_max))
+    if (!PyArg_ParseTupleAndKeywords(
+            args, keywords, "O&O!pO&O&O&IIpO&pppppK(O&II)", names, py_to_node, &node, &PyDict_Type,
+            &callbacks, &has_digest, py_to_name, &options.data_dir, py_to_name, &options.name,
+            py_to_name, &options.program, &options.version, &options.announced_version, &replace,
+            py_to_name, &options.restore, &as_copy, &other_log, &clients, &leases, &stops,
+            &records_bytes_max, py_to_name, &options.backups.dir, &options.backups.interval_s,
+            &options.backups.keep))
         return NULL;
     options.replace = replace;
     options.restore_as_copy = as_copy;

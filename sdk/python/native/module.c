@@ -109,8 +109,9 @@ PyMODINIT_FUNC PyInit__native(void)
         .m_methods = functions,
     };
     static bool (*const parts[])(PyObject *) = {
-        add_constants, py_add_threads, py_add_peers, py_add_stream, py_add_txn,  py_add_items,
-        py_add_node,   py_add_calls,   py_add_log,   py_add_http,   py_add_keys, py_add_plan,
+        add_constants, py_add_threads, py_add_peers,   py_add_stream, py_add_txn,
+        py_add_items,  py_add_node,    py_add_calls,   py_add_log,    py_add_http,
+        py_add_keys,   py_add_plan,    py_add_service,
     };
     PyObject *module = PyModule_Create(&definition);
     for (size_t i = 0; module && i < sizeof parts / sizeof *parts; i++)

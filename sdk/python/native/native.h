@@ -16,6 +16,7 @@
  * Each file calls only files further down.
  *
  *   module.c    the constants, and the assembly of the module
+ *   service.c   the settings and the directory of a service, and the records of a backup
  *   plan.c      Plan: converts between the values of a type and JSON
  *   json.c      reads and writes plain JSON
  *   keys.c      encodes the parts of a key
@@ -187,9 +188,10 @@ int py_to_raft(PyObject *value, void *raft);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
 
-/* ---- keys.c and plan.c ---- */
+/* ---- keys.c, plan.c and service.c ---- */
 
 bool py_add_keys(PyObject *module);
 bool py_add_plan(PyObject *module);
+bool py_add_service(PyObject *module);
 
 #endif

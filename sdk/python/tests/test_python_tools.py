@@ -16,7 +16,8 @@ zmqnet = python.import_package()
 
 from zmqnet.service import exchange  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
-from zmqnet.tools import copies, data  # noqa: E402
+from zmqnet.service.backups import deploy_on  # noqa: E402
+from zmqnet.tools import data  # noqa: E402
 
 OLD = """
 import datetime, decimal, typing, uuid, pydantic, zmqnet
@@ -98,7 +99,7 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     migrating = club(NEW + MIGRATION)
     for _ in range(2):  # the migration runs only the first time
         lines = list(exchange.lines_of(copy := load(tmp_path, lines, migrating)))
-        assert copies.deploy_on(copy, migrating).call(migrating.fees) == [-1, 10]
+        assert deploy_on(copy, migrating).call(migrating.fees) == [-1, 10]
     with pytest.raises(zmqnet.Error, match="migrated to version 2"):
         load(tmp_path, lines, new)
 

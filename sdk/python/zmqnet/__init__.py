@@ -35,7 +35,7 @@ except ImportError as error:
     ) from None
 from ._inbox import Message
 from .health import Health, Machine, Problem
-from .log import Log
+from .log import BackupSchedule, Log
 from .node import Client, Node
 from .peers import KeyOwner, Peer, Peers, init_keys, new_key, shard_of
 from .replica import Replica
@@ -74,6 +74,7 @@ if typing.TYPE_CHECKING:
         AsyncService,
         AsyncServiceWatch,
         AsyncServices,
+        Backup,
         CommandMethod,
         Context,
         Failed,
@@ -101,6 +102,7 @@ if typing.TYPE_CHECKING:
         migration,
         open,
         open_all,
+        open_backup,
         periodic,
         query,
         removed,
@@ -125,6 +127,8 @@ __all__ = [
     "AsyncService",
     "AsyncServiceWatch",
     "AsyncServices",
+    "Backup",
+    "BackupSchedule",
     "Client",
     "CommandMethod",
     "Connection",
@@ -197,6 +201,7 @@ __all__ = [
     "new_key",
     "open",
     "open_all",
+    "open_backup",
     "periodic",
     "query",
     "removed",

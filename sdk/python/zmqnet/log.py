@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import dataclasses
+import datetime
 import inspect
 import io
 import logging
@@ -31,6 +33,43 @@ ROUTINE_EVENTS = ("bootstrapped", "recovered")
 used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
 
 
+@dataclasses.dataclass(frozen=True)
+class BackupSchedule:
+    """The option `backups` of open(), Replica and Log. Each replica that holds the state writes its
+    own backups, and removes the oldest one after a newer one is safe.
+
+    directory  Where the backups are written. It is created if its parent exists. Several services
+               and replicas may use the same directory.
+    every      The time between two backups, as a timedelta or in seconds. It must be a whole number
+               of seconds, and at most a year.
+    keep       How many backups each replica keeps, from 1 to 1000."""
+
+    directory: Path
+    every: datetime.timedelta | float = datetime.timedelta(days=1)
+    keep: int = 7
+
+    def __post_init__(self) -> None:
+        self._options()
+
+    def _options(self) -> tuple[bytes, int, int]:
+        """As struct zmqnet_backup_schedule, whose limits the library checks."""
+        every = self.every
+        seconds = every.total_seconds() if isinstance(every, datetime.timedelta) else every
+        if type(seconds) not in (int, float) or not 1 <= seconds < 1 << 32 or seconds % 1:
+            raise ValueError(f"`every` must be a positive, whole number of seconds, not {every!r}")
+        if type(self.keep) is not int or not 1 <= self.keep < 1 << 32:
+            raise ValueError(f"`keep` must be a positive number of backups, not {self.keep!r}")
+        return os.fsencode(self.directory), int(seconds), self.keep
+
+
+def check_backups(backups: object) -> None:
+    if backups is not None and not isinstance(backups, BackupSchedule):
+        raise TypeError(
+            f'`backups` must be a schedule such as zmqnet.BackupSchedule("/var/backups/shop"), '
+            f"not {backups!r:.60}"
+        )
+
+
 class Log:
     """A replicated log with a hand-written state machine. Pass it to Replica in `logs`.
 
@@ -51,6 +90,7 @@ class Log:
                         bootstrapped.
     restore_as_copy     Makes the restored log a copy that never supersedes the original.
     restore_other_log   Allows `restore` to be the backup of a log with a different name.
+    backups             A BackupSchedule. A sharded log cannot have one.
     clients             Allows clients of the mesh to append and read.
     leases              Makes reads faster with leader leases. Reads may be stale if one replica's
                         clock runs more than four times as fast as another's.
@@ -76,6 +116,7 @@ class Log:
         restore: Path | None = None,
         restore_as_copy: bool = False,
         restore_other_log: bool = False,
+        backups: BackupSchedule | None = None,
         clients: bool = True,
         leases: bool = False,
         stop_on_divergence: bool = False,
@@ -96,6 +137,7 @@ class Log:
             )
         if inspect.iscoroutinefunction(on_leadership):
             raise TypeError("`on_leadership` cannot be async. Make it a plain function")
+        check_backups(backups)
         check_flags(
             replace=replace,
             restore_as_copy=restore_as_copy,
@@ -121,6 +163,7 @@ class Log:
             leases=leases,
             stop_on_divergence=stop_on_divergence,
             records_bytes_max=0,
+            backups=backups._options() if backups else (None, 0, 0),
         )
         self._raft = lib.Raft()
         self._shards: dict[int, Log] = {}  # that are here, by their numbers; changed with `lock`

@@ -19,7 +19,7 @@ from ._calls import Call, Calls, Kind, outcome_of
 from ._handle import Handle
 from ._inbox import Handler, Inbox
 from ._threads import Dispatcher, Mailbox, Thread, locked
-from .log import Log
+from .log import BackupSchedule, Log
 from .node import Node, in_range
 from .peers import Peers
 from .results import Error, Path, Refused, check, check_flags, failure
@@ -137,6 +137,7 @@ class Replica(Node):
         restore: Path | None = None,
         restore_as_copy: bool = False,
         restore_other_log: bool = False,
+        backups: BackupSchedule | None = None,
         clients: bool = True,
         leases: bool = False,
         stop_on_divergence: bool = False,
@@ -167,13 +168,14 @@ class Replica(Node):
                 restore=restore,
                 restore_as_copy=restore_as_copy,
                 restore_other_log=restore_other_log,
+                backups=backups,
                 clients=clients,
                 leases=leases,
                 stop_on_divergence=stop_on_divergence,
                 on_leadership=on_leadership,
             )
             self._logs.insert(0, first)
-        elif data_dir or log or program or replace or restore or on_leadership:
+        elif data_dir or log or program or replace or restore or backups or on_leadership:
             raise TypeError(
                 "options such as `data_dir` and `log` configure a replicated log, so they also "
                 "need state="

@@ -223,6 +223,12 @@ class LogStatus:
     """How long the replica has not been ready, or has known of an unavailable shard."""
     blocker: str
     """Why the log waits for an operator or has stopped at this replica, or ""."""
+    backup_index: int
+    """The last entry of this replica's newest scheduled backup, or 0."""
+    backup_overdue: bool
+    """Whether a scheduled backup of this replica is overdue."""
+    backup_error: str
+    """Why the last scheduled backup has failed, or ""."""
     # END GENERATED
 
 

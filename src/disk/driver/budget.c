@@ -52,6 +52,7 @@ struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
         larger(facts->largest_snapshot_bytes + facts->uncovered_bytes, wal->move_reserve_bytes);
     budget.room_bytes = less(unused_bytes, budget.reserve_bytes + slack_bytes);
     budget.new_logs_bytes = less(budget.room_bytes, margin_bytes);
+    budget.needed_bytes = budget.reserve_bytes + slack_bytes + margin_bytes;
     budget.snapshots_bytes_max = less(unused_bytes, wal->recyclable_bytes + slack_bytes);
     budget.garbage_bytes_max = garbage_bytes_max(facts, &budget, margin_bytes);
     if (!facts->may_spend_reserve)

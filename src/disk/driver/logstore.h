@@ -456,6 +456,8 @@ bool zn_logstore_compact(struct zn_logstore *store, uint64_t kept_bytes, const u
 
 /* Returns the room for new entries, as in budget.h. */
 uint64_t zn_logstore_room_bytes(const struct zn_logstore *store);
+/* Returns how much of the disk others must leave free for the data directory (budget.h). */
+uint64_t zn_logstore_needed_bytes(const struct zn_logstore *store);
 /* Whether there has been no room for the longest entry for some seconds. */
 bool zn_logstore_is_short_of_space(const struct zn_logstore *store);
 /* Whether compaction has failed for some seconds to make room for the longest entry. Unlike

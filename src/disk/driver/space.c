@@ -226,6 +226,11 @@ uint64_t zn_logstore_room_bytes(const struct zn_logstore *store)
     return store->slot ? store->dir->space.budget.room_bytes : 0;
 }
 
+uint64_t zn_logstore_needed_bytes(const struct zn_logstore *store)
+{
+    return store->slot ? store->dir->space.budget.needed_bytes : 0;
+}
+
 bool zn_logstore_is_short_of_space(const struct zn_logstore *store)
 {
     return store->slot && store->dir->backoffs[ZN_WORK_RESERVE].is_failing;

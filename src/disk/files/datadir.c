@@ -160,7 +160,7 @@ static int make_directory(const char *path)
     return zn_volume_mkdir(path) == 0 || errno == EEXIST ? 0 : -1;
 }
 
-static int make_with_parents(const char *path)
+int zn_datadir_make(const char *path)
 {
     if (make_directory(path) == 0)
         return 0;
@@ -197,7 +197,7 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *f
     struct stat attributes;
     *dir = ZN_DATADIR_CLOSED;
     dir->path = path;
-    if (make_with_parents(path) != 0)
+    if (zn_datadir_make(path) != 0)
         return zn_fault_io(fault, "", errno);
     if (!zn_fs_realpath(path, dir->real_path))
         dir->real_path[0] = '\0';

@@ -142,4 +142,7 @@ int zn_directory_sync_seen(int fd, const char *name, struct zn_fault *fault);
 /* Returns the disk space that our files in the directory use. */
 uint64_t zn_directory_measure(int fd, enum zn_location location);
 
+/* Creates a directory and its parents, unless they exist. Returns 0, or -1 with errno. */
+int zn_datadir_make(const char *path);
+
 #endif

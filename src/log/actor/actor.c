@@ -3,7 +3,10 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "log/actor/limits.h"
 
 #define TEXT_MAX 512
 
@@ -53,6 +56,32 @@ void zn_actor_enter_callback(const struct zn_actor *actor, struct zn_callback_fr
 void zn_actor_leave_callback(const struct zn_callback_frame *frame)
 {
     zn_this_thread.log = frame->outer;
+}
+
+/* `data` may be the previous copy, so the old buffer is freed last. */
+int zmqnet_raft_copy_reply(const void *data, size_t bytes, const void **reply, size_t *reply_bytes)
+{
+    const struct zn_callback_frame *frame = zn_this_thread.log;
+    *reply = NULL;
+    *reply_bytes = 0;
+    if (!frame || frame->is_concurrent)
+        return ZMQNET_EREPLY;
+    if (bytes == 0)
+        return 0;
+    struct zn_copied_reply *copy = (struct zn_copied_reply *)&frame->actor->copied_reply;
+    void *to = copy->data;
+    if (bytes > copy->capacity || copy->capacity > ZN_COPIED_REPLY_KEPT_BYTES)
+        to = malloc(bytes);
+    if (!to)
+        return ZMQNET_EREPLY;
+    memmove(to, data, bytes);
+    if (to != copy->data) {
+        free(copy->data);
+        *copy = (struct zn_copied_reply){to, bytes};
+    }
+    *reply = to;
+    *reply_bytes = bytes;
+    return 0;
 }
 
 int zn_actor_may_block(const zmqnet_node *node, const char *log)

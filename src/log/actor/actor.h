@@ -67,6 +67,12 @@ struct zn_actor {
 
     /* This field belongs to events.h. */
     bool was_disk_full; /* the disk has been full at some time since the actor was opened */
+
+    /* The buffer of zmqnet_raft_copy_reply(). It belongs to the callback that is running. */
+    struct zn_copied_reply {
+        void *data;
+        size_t capacity;
+    } copied_reply;
 };
 
 static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)

@@ -20,5 +20,7 @@
 /* The maximum number of a node's shards that wait for a fork(), or that a child is saving. Each
  * such shard holds a file descriptor. */
 #define ZN_FORK_SHARDS_MAX 128
+/* zmqnet_raft_copy_reply() reuses a buffer of up to this size for a shorter reply. */
+#define ZN_COPIED_REPLY_KEPT_BYTES (64u << 10)
 
 #endif

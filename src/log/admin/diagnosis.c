@@ -214,6 +214,14 @@ static void examine_space(struct zn_findings *f, const char *name,
             ZN_ADVISE(f, "the state could not be saved.");
         ZN_ADVISE(f, "Remove the cause. The replica retries by itself.");
     }
+    if (own->backup_overdue) {
+        ZN_FOUND(f, BACKUP_OVERDUE, name, true, "%s has no recent backup.", name);
+        if (own->backup_error[0] != '\0')
+            ZN_ADVISE(f, "Its scheduled backup fails: %s. Remove the cause.", own->backup_error);
+        else
+            ZN_ADVISE(f, "Its scheduled backup does not finish. Check the disk of the backups.");
+        ZN_ADVISE(f, "The replica retries by itself.");
+    }
 }
 
 static void examine_program(struct zn_findings *f, const char *name,

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
-  'backup_client.c': ['cold'],
-  'destination.c': ['cold'],
   'diagnosis.c': ['cold'],
   'findings.c': ['cold'],
   'health.c': ['cold'],

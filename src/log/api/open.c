@@ -83,6 +83,11 @@ static int check_shards(const struct zmqnet_raft_options *options, uint32_t shar
             "`create_shard` (in Python and Node.js: `Shards`). Open the log as a sharded log, or "
             "remove \"shards\" from the peers file",
             options->name, shards_n);
+    if (shards_n > 0 && options->backups.dir)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the log %s is sharded, and scheduled backups do not support shards. "
+                            "Remove the option `backups`, and run `zmqnet backup --all` regularly",
+                            options->name);
     if (shards_n == 0 && options->create_shard)
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "the program opens a sharded log, but the peers file lists no sharded "

@@ -491,6 +491,7 @@ void zn_group_free(struct zn_group *group)
     zn_raft_command_drop(&group->lifecycle.origin.first_configuration);
     zn_raft_command_drop(&group->logging.configuration);
     zn_bytes_free(&group->diff.kept);
+    free(group->actor.copied_reply.data);
     zn_calls_close(&group->calls);
     zn_divergence_close(&group->divergence);
     zn_round_driver_close(group);

@@ -15,6 +15,8 @@ void zn_log_status_get(zmqnet_raft *handle, struct zmqnet_raft_status *status)
     status->records = atomic_load(&quota->n);
     status->records_bytes = atomic_load(&quota->bytes);
     status->records_bytes_max = quota->bytes_max;
+    if (handle->log->backups)
+        zn_backup_schedule_describe(handle->log->backups, status);
     if (!handle->group)
         return;
     const struct zn_applied applied = zn_group_applied(handle->group);
@@ -69,6 +71,8 @@ bool zn_groups_try_detach(struct zn_log *log)
 void zn_groups_release(struct zn_log *log)
 {
     zn_mutex_lock(&log->release_lock);
+    if (!log->is_released && log->backups)
+        zn_backup_schedule_stop(log->backups);
     if (!log->is_released && log->shards)
         zn_shards_release(log->shards);
     if (!log->is_released && log->handle.group)
@@ -84,6 +88,8 @@ void zn_groups_free(struct zn_log *log)
         zn_shards_free(log->shards);
     if (log->handle.group)
         zn_group_free(log->handle.group);
+    if (log->backups)
+        zn_backup_schedule_free(log->backups);
     zn_events_close(&log->events);
     pthread_mutex_destroy(&log->problem_lock);
     pthread_mutex_destroy(&log->release_lock);

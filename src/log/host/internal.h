@@ -29,6 +29,7 @@
 #include "base/limits.h"
 #include "log/actor/runtime.h"
 #include "log/apply/applier.h"
+#include "log/backup/schedule.h"
 #include "log/group/group.h"
 #include "log/host/blocker.h"
 #include "log/host/limits.h"
@@ -48,7 +49,8 @@ struct zn_logs {
     struct zn_module module;
     struct zn_runtime runtime;
     struct zn_shared_calls calls;
-    struct zn_forker forker; /* for the snapshots of all groups */
+    struct zn_forker forker;      /* for the snapshots of all groups */
+    uint64_t next_backup_tick_us; /* UINT64_MAX if no log has scheduled backups */
     /* All logs that the program has opened. A closed log is detached: it gets no more turns, and
      * has no threads or files. Its memory stays until the node is closed, because answers to its
      * forwarded requests may still arrive. */
@@ -65,6 +67,7 @@ struct zn_log {
     struct zn_events events;
     struct zn_shards *shards; /* NULL for a plain log */
     struct zn_records_quota records_quota;
+    struct zn_backup_schedule *backups; /* NULL without the option `backups` */
 
     /* The problem that the program has reported. Any thread may write `problem`, under the lock.
      * The last status points to `shown_problem`, which belongs to the loop. */

@@ -37,6 +37,7 @@ static bool copy_options(struct zn_log *log, const struct zmqnet_raft_options *o
         own->version = 1;
     if (own->announced_version == 0)
         own->announced_version = own->version;
+    own->backups = (struct zmqnet_backup_schedule){0}; /* log->backups has a copy */
     own->restore = NULL; /* only groups are restored, and only while the log is being opened */
     return true;
 }
@@ -148,7 +149,12 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     const struct zn_logs *logs = zn_logs_of(node);
     const struct zn_logstores *others = logs ? &logs->runtime.stores : NULL;
-    int rc = shards_n > 0 ? zn_shards_open(log, node, options->restore != NULL, others, diag)
+    const struct zmqnet_backup_schedule *backups = &options->backups;
+    int rc = 0;
+    if (backups->dir || backups->interval_s != 0 || backups->keep != 0)
+        rc = zn_backup_schedule_open(&log->backups, node, options, diag);
+    if (rc == 0)
+        rc = shards_n > 0 ? zn_shards_open(log, node, options->restore != NULL, others, diag)
                           : open_only_group(log, node, options->restore, others, diag);
     if (rc == 0)
         rc = add_to_node(log, server, diag);
@@ -172,6 +178,12 @@ void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg)
 {
     assert(!zn_node_runs(raft->actor->node));
     raft->log->runner = (struct zn_runner_hook){runner, arg};
+}
+
+void zn_log_set_event_arg(zmqnet_raft *raft, void *arg)
+{
+    assert(!zn_node_runs(raft->actor->node));
+    raft->log->events.arg = arg;
 }
 
 static bool find_voter(const struct zn_inspected_log *log, const char *name,

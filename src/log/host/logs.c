@@ -18,6 +18,7 @@
 #include "log/host/shards/startup.h"
 #include "log/host/shards/summary.h"
 #include "log/host/waiters.h"
+#include "raft/limits.h"
 
 /* An actor is that of a group, or that of a sharded log. */
 static struct zn_group *group_of(const struct zn_actor *actor) { return actor->handle->group; }
@@ -191,6 +192,28 @@ static void take_turn(zmqnet_raft *handle)
         zn_shard_follow_group(shard);
 }
 
+static void tick_backups(struct zn_logs *logs, uint64_t now_us)
+{
+    logs->next_backup_tick_us = UINT64_MAX;
+    for (int i = 0; i < logs->n; i++) {
+        struct zn_log *log = logs->at[i];
+        if (!log->backups || log->is_closing || log->handle.actor->is_detached)
+            continue;
+        struct zmqnet_raft_status status;
+        zn_log_status_get(&log->handle, &status);
+        const struct zn_backup_facts facts = {
+            .now_us = now_us,
+            .keeps_state = log->handle.calls->view.keeps_state,
+            .is_ready = status.ready,
+            .log_id = zn_group_identity(log->handle.group).log_id,
+            .applied_index = status.applied_index,
+            .needed_bytes = zn_logstore_needed_bytes(log->handle.actor->store),
+        };
+        zn_backup_schedule_tick(log->backups, &facts);
+        logs->next_backup_tick_us = now_us + ZN_RAFT_HEARTBEAT_US;
+    }
+}
+
 static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_logs *logs = arg;
@@ -212,6 +235,9 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         zn_bundles_send(&runtime->bundles, logs->node);
     if (runtime->must_pin)
         pin_peers(logs);
+    if (now_us >= logs->next_backup_tick_us)
+        tick_backups(logs, now_us);
+    next_us = zn_earlier(next_us, logs->next_backup_tick_us);
     next_us = zn_earlier(next_us, zn_forker_turn(&logs->forker, now_us));
     next_us = zn_earlier(next_us, zn_pool_turn(&runtime->callback_pool, now_us));
     next_us = zn_earlier(next_us, zn_pool_turn(&runtime->file_pool, now_us));
@@ -270,6 +296,8 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
         status->problem_code = log->problem_code;
         zn_mutex_unlock(&log->problem_lock);
         zn_blocker_describe(log, zn_node_now_us(logs->node), status);
+        if (log->backups)
+            status->backup_error = zn_backup_schedule_error(log->backups);
         /* A former member may still hold its records, but they do not change any more. */
         if (!log->shards && !log->handle.calls->view.keeps_state)
             status->records = status->records_bytes = status->records_bytes_max = 0;

@@ -208,7 +208,13 @@
     /* How long the replica has not been ready, or has known of an unavailable shard. */           \
     X(NUMBER, 68, waiting_s, "waiting_s", NULL, NULL)                                              \
     /* Why the log waits for an operator or has stopped at this replica, or "". */                 \
-    X(LONG_TEXT, 69, blocker, "blocker", NULL, NULL)
+    X(LONG_TEXT, 69, blocker, "blocker", NULL, NULL)                                               \
+    X(NUMBER, 70, backup_index, "backup_index", "log_backup_index",                                \
+      "The last entry of this replica's newest scheduled backup, or 0.")                           \
+    X(BOOL, 71, backup_overdue, "backup_overdue", "log_backup_overdue",                            \
+      "Whether a scheduled backup of this replica is overdue.")                                    \
+    /* Why the last scheduled backup has failed, or "". */                                         \
+    X(NAMES, 72, backup_error, "backup_error", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "os/program.h"
 #include "os/signals.h"
 #include "sim/kernel/process.h"
 
@@ -64,3 +65,21 @@ void zn_cond_broadcast(pthread_cond_t *cond) { sim_wake(sim_this_process(), cond
 void zn_signals_get_mask(sigset_t *mask) { sigemptyset(mask); }
 
 void zn_signals_set_mask(const sigset_t *mask) { (void)mask; }
+
+/* os/program.h. A simulated process has no environment, and no standard error. */
+
+const char *zn_program_variable(const char *name)
+{
+    (void)name;
+    return NULL;
+}
+
+void zn_program_print(const char *line) { (void)line; }
+
+bool zn_program_catch_signals(int pipe_fd)
+{
+    (void)pipe_fd;
+    return true;
+}
+
+void zn_program_release_signals(void) {}

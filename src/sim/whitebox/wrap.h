@@ -10,6 +10,7 @@
  *   session_hooks.c  checks the client sessions against a model
  *   transaction_hooks.c checks aborts for lack of memory, and the read sets of blocking queries
  *   space_hooks.c    the disk budget leaves space for a snapshot of each state
+ *   backup_hooks.c   a power loss at any step of a rotation leaves enough scheduled backups
  *   storage_hooks.c  data that the library considers durable is on the device
  *   raft_hooks.c     shows the checker each step of each Raft instance
  *   raft_checker.c   the invariants of Raft

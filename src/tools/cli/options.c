@@ -98,6 +98,8 @@ const struct zn_option zn_option_rows[] = {
      "let --restore make a copy that never supersedes the original", 0, 0},
     {"restore-other-log", 0, FLAG, ON(serve), AT(restore_other_log), NULL, NULL,
      "let --restore use the backup of a log with another name", 0, 0},
+    {"backups", 0, TEXT, ON(serve), AT(backups), "DIR[,every=DUR][,keep=N]", NULL,
+     "take backups of the log regularly (default: every=24h,keep=7)", 0, 0},
     {"log-name", 0, TEXT, ON(send) | BACKING_UP | ON(diff) | ON(query), AT(log_name), "NAME", NULL,
      "the replicated log to use, if the replicas have several", 0, 0},
     {"log-name", 0, TEXT, ON(remove), AT(log_name), "NAME", NULL,

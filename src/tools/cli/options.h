@@ -107,6 +107,7 @@ struct zn_options {
     const char *shard_key;
     /* `data` is the data directory, and `restore` is a backup to bootstrap the log from. */
     const char *data, *restore;
+    const char *backups; /* as zn_backup_schedule_parse() accepts it */
     /* The data directory whose socket a client uses, or NULL to use the network. */
     const char *local_data;
     /* The replica in local_data supplies the peers file, and `peers` is only for messages. */

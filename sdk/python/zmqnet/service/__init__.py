@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A replicated service as one class, on top of Client and Replica. A module uses only later ones:
 
+    backups       open_backup(), which reads a backup with a class
     testing       Sandbox, which runs a class in a unit test
     opening       open() and open_all(), and their settings
     reports       sql() and export(), which run the command
@@ -42,6 +43,7 @@
 
 docs/reference/service-protocol.md has the formats, which the package for Node.js shares."""
 
+from .backups import Backup, open_backup
 from .declarations import descending
 from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
@@ -57,6 +59,7 @@ __all__ = [
     "AsyncService",
     "AsyncServiceWatch",
     "AsyncServices",
+    "Backup",
     "CommandMethod",
     "Context",
     "Failed",
@@ -84,6 +87,7 @@ __all__ = [
     "migration",
     "open",
     "open_all",
+    "open_backup",
     "periodic",
     "query",
     "removed",

@@ -14,25 +14,19 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
 from __future__ import annotations
 
 import contextlib
-import errno
 import fcntl
 import json
 import os
 import pathlib
-import random
-import socket
 import struct
 import time
 import typing
 
 from .. import _native as lib
-from ..peers import Peers, init_keys
-from ..results import Error
+from ..results import Error, check
 from .methods import Code
 from .values import Json
 
-SOLO = "solo"  # the name of a replica without a peers file
-SOLO_PORTS = range(10000, 20000)  # in the ephemeral range, a client could connect to itself
 RESPAWN_SECONDS = 3.0  # rule 3: a server replaces a worker sooner
 SETTLE_SECONDS = 0.3  # rule 2: the time for other remaining processes to outbid a new claim
 SEVERAL = (
@@ -250,20 +244,8 @@ class Election:
 
     def make_peers(self, needs_port: bool) -> None:
         """Unless they exist. `needs_port`: the replica is about to listen."""
-        path, draft = self.directory / "peers.json", self.directory / "peers.new"
         with self._locks.holding(SET_UP):
-            peers = self._read(path.name)
-            if peers and (not needs_port or is_free(Peers.load(path).replicas[SOLO].port)):
-                return
-            peers = peers or {"replicas": [{"name": SOLO}]}
-            peers["replicas"][0]["address"] = f"127.0.0.1:{free_port()}"
-            draft.write_text(json.dumps(peers, indent=4) + "\n")
-            draft.chmod(0o600)
-            if "key" not in peers["replicas"][0]:
-                for stale in self.directory.glob("keys/*.key"):  # of a try that was killed
-                    stale.unlink()
-                init_keys(draft, self.directory / "keys")
-            draft.replace(path)
+            check(*lib.make_solo_peers(os.fsencode(self.directory), needs_port))
 
     # ---- files ----
 
@@ -284,28 +266,6 @@ def services_in(directory: pathlib.Path) -> list[str]:
     return sorted(path.name.removeprefix("raft-") for path in directory.glob("log/raft-*"))
 
 
-def check_directory(directory: pathlib.Path, services: list[str]) -> None:
-    """Raises Error if the directory has the data of another service, or of an unnamed log. The
-    library would start a second, empty log beside that data."""
-    if (directory / "log/raft").exists():
-        raise Error(
-            f"{directory} contains an unnamed log, which a service cannot read. Nothing was "
-            "changed. Use another data directory",
-            lib.ECONFIG,
-        )
-    stored = services_in(directory)
-    unopened = [name for name in stored if name not in services]
-    new = [name for name in services if name not in stored]
-    if unopened and new:
-        program = repr(unopened[0]) if len(services) == 1 else f"{{{new[0]}: {unopened[0]!r}}}"
-        raise Error(
-            f"{directory} has the data of the service {unopened[0]}, and not of {new[0]}. If you "
-            f"have renamed the class, open it with program={program}. {SEVERAL}. If {unopened[0]} "
-            f"is no longer needed, run `zmqnet remove {directory}/log --log-name {unopened[0]}`",
-            lib.ECONFIG,
-        )
-
-
 def byte_of(code_hash: str) -> int:
     return CODES + int(code_hash[:12], 16)
 
@@ -317,25 +277,3 @@ def byte_of_process(pid: int) -> int:
     except OSError:
         namespace = 0
     return PARENTS + (namespace << 22) + pid
-
-
-def is_free(port: int) -> bool:
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError as error:
-            if error.errno != errno.EADDRINUSE:
-                raise
-            return False
-    return True
-
-
-def free_port() -> int:
-    for port in random.SystemRandom().sample(SOLO_PORTS, 100):
-        if is_free(port):
-            return port
-    raise Error(
-        f"no port from {SOLO_PORTS[0]} to {SOLO_PORTS[-1]} is free. Choose a port in a peers "
-        "file, and pass that file as `peers`"
-    )

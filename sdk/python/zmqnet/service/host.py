@@ -25,10 +25,10 @@ from .._explain import Facts, explain
 from .._threads import Mailbox, Thread, locked
 from ..health import Health
 from ..peers import Peers
-from ..results import Error, NoLeader
+from ..results import Error, NoLeader, check
 from ..watch import OUTAGES
 from . import deploy, process
-from .election import SEVERAL, Election, check_directory, services_in
+from .election import SEVERAL, Election, services_in
 from .executor import SCHEMA_QUERY, capture_context
 from .methods import Code
 from .replica import ASK_SECONDS, STARTING, Hosted, RunningReplica, Settings
@@ -102,7 +102,7 @@ class Host:
             process.check_uwsgi_threads()
             self._check_neighbours()
         if settings.is_solo or settings.is_candidate:
-            check_directory(settings.directory, self._programs)
+            check(*lib.check_directory(os.fsencode(settings.directory), self._programs))
             self._election = Election(settings.directory, self._code(), settings.is_dedicated)
         if self._election and settings.is_candidate:
             self._check_fit(self._election)

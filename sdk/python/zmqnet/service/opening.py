@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import inspect
 import os
@@ -13,11 +12,11 @@ import typing
 
 from .. import _native as lib
 from .._answers import logger
+from ..log import BackupSchedule, check_backups
 from ..node import to_ms
-from ..results import Error, Path, check_flags
+from ..results import Error, Path, check, check_flags
 from . import process
 from .definition import Definition
-from .election import SOLO, services_in
 from .handle import AsyncService, Service
 from .host import Host
 from .methods import S
@@ -68,6 +67,7 @@ def open(
     replace: bool | None = None,
     restore: Path | None = None,
     restore_as_copy: bool | None = None,
+    backups: BackupSchedule | None = None,
     records_bytes_max: int | None = None,
     paused: bool | None = None,
     stop_snapshot_timeout: float = 10,
@@ -101,14 +101,15 @@ def open(
                        the maximum is 300.
     program            The name of the service and of its log. The default is the name of the class.
                        If you rename the class, pass its old name here.
+    backups            A BackupSchedule, for regular backups. By default there are none.
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
     paused             If True, this replica runs no timers and no tasks. Set it at every replica,
                        because any member can become the leader.
 
     See Replica for the other options. An option that is None is taken from its environment
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
-    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY or
-    ZMQNET_PAUSED.
+    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY,
+    ZMQNET_BACKUPS or ZMQNET_PAUSED.
 
     open() blocks until the service is ready, and reports what it is waiting for to the logger
     "zmqnet". Inside a running event loop it returns immediately, and `with`, `async with`, `await`
@@ -255,17 +256,8 @@ class Unopened:
 # ---- settings ----
 
 
-def path_of(given: Path | None, variable: str) -> pathlib.Path | None:
-    """Absolute: the replica may start here long after the program has changed its directory."""
-    found = given or os.environ.get(variable)
-    return pathlib.Path(found).absolute() if found else None
-
-
-def flag_of(name: str, given: bool | None, variable: str) -> bool:
-    if given is None:
-        return os.environ.get(variable, "").lower() not in ("", "0", "false")
-    check_flags(**{name: given})
-    return given
+def program_of(definition: Definition, given: str | None) -> str:
+    return given or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
 
 
 def hosted_of(definition: Definition, services: tuple[type, ...], options: Options) -> Hosted:
@@ -276,46 +268,46 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
             raise TypeError(f"`{name}` has the key {key!r}, which is not one of the classes")
         return options[name].get(definition.cls)
 
-    program = own("program") or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
+    def flag(name: str, given: bool | None) -> bool:
+        if given is None:
+            return bool(defaults[name])
+        check_flags(**{name: given})
+        return given
+
     records_bytes_max = own("records_bytes_max") or 0
     if not isinstance(records_bytes_max, int) or records_bytes_max < 0:
         raise ValueError("`records_bytes_max` must be a positive number of bytes")
     to_ms(own("run_timeout"), name="run_timeout")
+    check_backups(options["backups"])
+    status, text, defaults = lib.find_log_defaults()
+    check(status, text)
+    # Absolute paths, because the replica may start long after the program has changed directory.
+    restore = own("restore") or defaults["restore"]
+    backups = options["backups"] or schedule_of(*defaults["backups"])
+    if backups:
+        backups = dataclasses.replace(backups, directory=pathlib.Path(backups.directory).absolute())
     return Hosted(
         definition,
-        program,
-        replace=flag_of("replace", own("replace"), "ZMQNET_REPLACE"),
-        restore=path_of(own("restore"), "ZMQNET_RESTORE"),
-        restore_as_copy=flag_of(
-            "restore_as_copy", options["restore_as_copy"], "ZMQNET_RESTORE_AS_COPY"
-        ),
+        program_of(definition, own("program")),
+        replace=flag("replace", own("replace")),
+        restore=pathlib.Path(restore).absolute() if restore else None,
+        restore_as_copy=flag("restore_as_copy", options["restore_as_copy"]),
+        backups=backups,
         records_bytes_max=records_bytes_max,
         run_timeout=own("run_timeout") or RUN_TIMEOUT_SECONDS,
-        is_paused=flag_of("paused", own("paused"), "ZMQNET_PAUSED"),
+        is_paused=flag("paused", own("paused")),
     )
 
 
-def default_directory(programs: list[str]) -> pathlib.Path:
-    """Reordering, adding or removing a service must not leave the data behind. So this also finds
-    a directory that is named after another one of its services."""
-    candidates = [pathlib.Path(f"{program.lower()}.data").absolute() for program in programs]
-    existing = [directory for directory in candidates if (directory / "log").exists()]
-    for directory in sorted(set(pathlib.Path.cwd().glob("*.data")) - set(candidates)):
-        with contextlib.suppress(OSError):  # it may belong to another user
-            stored = services_in(directory)
-            if directory.stem in map(str.lower, stored) and set(stored) & set(programs):
-                existing.append(directory)
-    if len(existing) > 1:
-        raise Error(
-            f"both {existing[0]} and {existing[1]} have data, but services opened together "
-            "share one directory. Choose it with `data_dir`, and move the other service there with "
-            "a backup and `restore`",
-            lib.ECONFIG,
-        )
-    return (existing or candidates)[0]
+def schedule_of(directory: str | None, seconds: int, keep: int) -> BackupSchedule | None:
+    """From the library's struct, in which 0 selects the default."""
+    if not directory:
+        return None
+    return BackupSchedule(directory, seconds or BackupSchedule.every, keep or BackupSchedule.keep)
 
 
 def settings_of(programs: list[str], options: Options) -> Settings:
+    """The defaults and the environment variables are in src/service/settings.c."""
     for program in programs:
         if not re.fullmatch(rf"[\w.-]{{1,{NAME_MAX}}}", program, flags=re.ASCII):
             raise ValueError(f"`program` must be 1 to {NAME_MAX} of A-Za-z0-9._-, not {program!r}")
@@ -324,44 +316,23 @@ def settings_of(programs: list[str], options: Options) -> Settings:
                 f"two services are both named {program}. Give one of them another name, as in "
                 "program={Jobs: 'OtherJobs'}"
             )
-    name = options["name"] or os.environ.get("ZMQNET_NAME", "")
-    file = path_of(options["peers"], "ZMQNET_PEERS") or path_of(None, "PEERS_PATH")
-    directory = path_of(options["data_dir"], "ZMQNET_DATA") or default_directory(programs)
-    key = path_of(options["key_file"], "ZMQNET_KEY")
-    # A peers file or a key may mean another mesh, or fewer rights, than ZMQNET_DATA does.
-    means_directory = bool(options["data_dir"]) or not (file or key)
-    is_solo = not file and not name
-    is_of_named = os.path.exists(directory / "log") and not os.path.exists(directory / "peers.json")
-    asks_for_peers = is_solo and is_of_named and not options["replica"] and not key
-    asks_for_peers &= bool(options["data_dir"]) or not os.path.exists("peers.json")
-    if asks_for_peers:
-        is_solo, file = False, directory
-    if is_solo and os.path.exists("peers.json") and not (directory / "peers.json").exists():
-        is_solo = options["replica"]  # a client has no other service to mean
-        if is_solo:
-            logger.warning(NO_NAME, ", ".join(programs), directory)
-    if is_solo:
-        name, file, key = SOLO, directory / "peers.json", directory / "keys" / f"{SOLO}.key"
-    file = file or pathlib.Path("peers.json").absolute()
-    if name and not key and (beside := file.parent / "keys" / f"{name}.key").exists():
-        key = beside
-    of_replica = {
-        "listen": options["listen"] or os.environ.get("ZMQNET_LISTEN") or None,
-        "http": options["http"] or os.environ.get("ZMQNET_HTTP") or None,
-        "http_token": path_of(options["http_token"], "ZMQNET_HTTP_TOKEN"),
-        "stop_snapshot_timeout": options["stop_snapshot_timeout"],
-    }
-    is_candidate = options["replica"] and bool(name)
-    uses_socket = bool(name) and (is_candidate or is_solo or means_directory)
+    given = {name: options[name] for name in ("name", "listen", "http")}
+    for name in "peers", "data_dir", "key_file", "http_token":
+        given[name] = os.fsencode(options[name]) if options[name] else None
+    status, text, found = lib.find_settings(programs, not options["replica"], **given)
+    check(status, text)
+    if found["ignores_peers"]:
+        logger.warning(NO_NAME, ", ".join(programs), found["directory"])
+    of_replica = {name: found[name] for name in ("listen", "http", "http_token")}
     return Settings(
-        file,
-        name,
-        key,
-        directory,
-        is_solo,
-        is_candidate,
-        False,
-        of_replica,
-        uses_socket,
-        asks_for_peers,
+        peers=pathlib.Path(found["peers"]),
+        name=found["name"],
+        key_file=pathlib.Path(found["key_file"]) if found["key_file"] else None,
+        directory=pathlib.Path(found["directory"]),
+        is_solo=found["is_solo"],
+        is_candidate=options["replica"] and bool(found["name"]),
+        is_dedicated=False,
+        options=of_replica | {"stop_snapshot_timeout": options["stop_snapshot_timeout"]},
+        uses_socket=found["uses_socket"],
+        asks_for_peers=found["asks_for_peers"],
     )

@@ -22,7 +22,7 @@ from .._answers import logger
 from .._handle import Handle
 from .._inbox import Message
 from .._threads import Mailbox, locked
-from ..log import Log
+from ..log import BackupSchedule, Log
 from ..node import Client
 from ..replica import Replica
 from ..results import Error, NeverSent, Refused
@@ -96,6 +96,7 @@ class Hosted:
     replace: bool
     restore: pathlib.Path | None
     restore_as_copy: bool
+    backups: BackupSchedule | None
     records_bytes_max: int
     run_timeout: float
     is_paused: bool
@@ -324,6 +325,7 @@ class RunningService:
             replace=hosted.replace,
             restore=hosted.restore,
             restore_as_copy=hosted.restore_as_copy,
+            backups=hosted.backups,
             on_leadership=self._on_leadership,
         )
         self.log._options["records_bytes_max"] = hosted.records_bytes_max

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import datetime
 import decimal
 import enum
@@ -18,7 +19,7 @@ import uuid
 
 from .. import _native as lib
 from .._answers import logger
-from ..results import Error, failure
+from ..results import Error, NeverSent, failure
 from .handle import Handle
 from .replica import Settings
 from .values import Json, show
@@ -110,18 +111,31 @@ def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("ZMQNET_")}
 
 
-def options_for(settings: Settings, name: str) -> list[str]:
-    """The options with which the command reaches this running service."""
+def routes_to(settings: Settings, name: str) -> list[list[str]]:
+    """The options with which the command reaches this running service, in the order of preference.
+    Like a call, the command uses the network while the local replica is down."""
     key = [f"--key={settings.key_file}"] if settings.key_file else []
-    return [f"--peers={settings.peers}", f"--log-name={name}", *key]
+    local = [f"--data={settings.directory}", f"--log-name={name}"]
+    network = [f"--peers={settings.peers}", f"--log-name={name}", *key]
+    if settings.asks_for_peers or settings.is_solo:
+        return [local]
+    return [local, network] if settings.uses_socket else [network]
 
 
 def run(verb: str, source: Source, operands: list[str], timeout: float | None) -> list[Json]:
     """Returns the objects that the command prints before its verdict."""
-    if isinstance(source, Handle):
-        options = options_for(source._host.settings, source._hosted.program)
-    else:
-        options = [f"--backup={os.fspath(source)}"]
+    if not isinstance(source, Handle):
+        return run_with([f"--backup={os.fspath(source)}"], verb, operands, timeout)
+    *preferred, last = routes_to(source._host.settings, source._hosted.program)
+    for options in preferred:
+        with contextlib.suppress(NeverSent):
+            return run_with(options, verb, operands, timeout)
+    return run_with(last, verb, operands, timeout)
+
+
+def run_with(
+    options: list[str], verb: str, operands: list[str], timeout: float | None
+) -> list[Json]:
     command = [find_command(), verb, "--json", "--quiet", *options, "--", *operands]
     with subprocess.Popen(
         command,

@@ -18,6 +18,7 @@ from pydantic_core import from_json, to_json
 
 from ..results import Error, Refused
 from ..service import exchange, layout, opening, reports, work
+from ..service.backups import deploy_on, read_backup
 from ..service.catalog import read_schema
 from ..service.election import services_in
 from ..service.executor import decode_args
@@ -26,7 +27,7 @@ from ..service.state import Call
 from ..service.store import MemoryStore, Store
 from ..service.testing import Sandbox
 from ..service.values import Json, Mismatch
-from .copies import copy_state, deploy_on, progress, read_backup, say
+from .copies import copy_state, progress, say
 from .target import Target
 
 # Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB.
@@ -56,7 +57,7 @@ def export(arguments: argparse.Namespace) -> None:
         options = [f"--backup={arguments.backup}", f"--log-name={target.name}"]
     else:
         target.query({"schema": None})  # explains better why a service does not answer
-        options = reports.options_for(target.settings, target.name)
+        options = reports.routes_to(target.route, target.name)[-1]
     command = [reports.find_command(), "export", "--jsonl", *options, "--", arguments.file]
     os.execve(command[0], command, reports.environment())
 

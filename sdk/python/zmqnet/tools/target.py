@@ -117,7 +117,7 @@ class Target:
         return bool(self.options["data_dir"] or os.environ.get("ZMQNET_DATA"))
 
     @functools.cached_property
-    def _route(self) -> Settings:
+    def route(self) -> Settings:
         settings = self.settings
         if not self._uses_only_socket():
             return settings
@@ -125,7 +125,7 @@ class Target:
 
     @functools.cached_property
     def client(self) -> Client:
-        route = self._route
+        route = self.route
         if (route.asks_for_peers or route.is_solo) and not route.directory.exists():
             raise Error(
                 f"there is no service in {route.directory}. Give the peers file of {self.name} "
@@ -138,7 +138,7 @@ class Target:
             raise self._not_running(error) from None
 
     def _not_running(self, error: Error) -> Error:
-        text = f"{self.name} does not answer through {self._route.peers}"
+        text = f"{self.name} does not answer through {self.route.peers}"
         return Error(f"{text}, but this tool needs a running service: {error}", error.status)
 
     def query(self, request: Json) -> Json:
@@ -161,11 +161,11 @@ class Target:
             except Error as error:
                 explain(error, Facts("request", size=len(body), is_service=True))
                 if error.status == lib.ENOLOG:
-                    option = "--data" if self._route.asks_for_peers else "-p"
+                    option = "--data" if self.route.asks_for_peers else "-p"
                     raise Error(
                         f"the replicas run no service named {self.name}. A service is named after "
                         "its class. To list the services, run: "
-                        f"zmqnet {option} {self._route.peers} status",
+                        f"zmqnet {option} {self.route.peers} status",
                         lib.ECONFIG,
                     ) from None
                 if not is_transient(error, is_command) and getattr(error, "code", 0) != NOT_YET:

@@ -547,5 +547,6 @@ void zn_shards_free(struct zn_shards *shards)
     zn_board_close(&shards->board);
     zn_roster_close(&shards->roster);
     free(shards->roster.replicas);
+    free(shards->actor.copied_reply.data);
     free(shards);
 }

@@ -2,7 +2,7 @@
 /*
  * `zmqnet backup FILE`: an online backup of the replicated state; with --all, of each log and shard
  * in turn, into a directory. One that fails keeps its last file, and does not hold up the others.
- * log/admin/backup_client.h takes it; here are the messages, the signals and the timeout.
+ * log/backup/client.h takes it; here are the messages, the signals and the timeout.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,7 +17,7 @@
 #include "base/units.h"
 #include "disk/files/names.h"
 #include "log/actor/limits.h"
-#include "log/admin/backup_client.h"
+#include "log/backup/client.h"
 #include "log/protocols/survivors.h"
 #include "mesh/peers/placement.h"
 #include "os/clock.h"

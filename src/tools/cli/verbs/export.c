@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "log/admin/destination.h"
+#include "log/backup/destination.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/source.h"

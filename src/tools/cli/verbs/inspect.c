@@ -9,16 +9,14 @@
 #include <stdio.h>
 
 #include "disk/files/inspect.h"
-#include "log/apply/limits.h"
-#include "log/host/limits.h"
 #include "log/protocols/contact.h"
-#include "os/entropy.h"
 #include "raft/limits.h"
 #include "records/records.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
 #include "tools/text/json.h"
+#include "zmqnet_service.h"
 
 /* A running replica may delete a file after we have read the manifest that lists it. */
 #define TRIES 5
@@ -325,53 +323,6 @@ static void print_entries(const struct zn_inspection *x, const struct zn_options
 
 /* ---- records ---- */
 
-/* A backup that was taken without a leader ends with entries, which a restore would apply. */
-static int apply_tail(const struct zn_snapshot_reader *backup, struct zn_records *records)
-{
-    const struct zn_bytes *tail = &backup->unapplied;
-    if (tail->n == 0)
-        return 0;
-    struct zn_reader in = {tail->data, tail->data + tail->n};
-    int rc = 0;
-    while (rc == 0 && zn_reader_left(&in) > 0) {
-        struct zn_entries entries = {0};
-        struct zn_effects effects;
-        uint64_t index;
-        rc = zn_snapshot_take_unapplied(&in, &index, &entries);
-        const struct zn_raft_command *command = rc == 0 ? entries.at[0].command : NULL;
-        if (command && !zn_raft_is_configuration(command)) {
-            if (!zn_effects_decode(command->body, command->bytes, &effects))
-                rc = ZMQNET_EPROTO;
-            else if (effects.flags != ZN_EFFECTS_RETRY)
-                rc = zn_records_apply(records, &effects);
-        }
-        zn_entries_free(&entries);
-    }
-    return rc;
-}
-
-static int load_records(const char *path, struct zn_records *records)
-{
-    struct zn_snapshot_reader backup;
-    struct zn_sessions *sessions = NULL;
-    struct zn_fault fault;
-    int rc = zn_snapshot_open_backup(&backup, path, &fault);
-    if (rc == 0)
-        rc = zn_snapshot_begin_payload(&backup, &fault);
-    if (rc == 0)
-        rc = zn_sessions_open(&sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
-                              zn_rand_incarnation());
-    if (rc == 0)
-        rc = zn_snapshot_load_sessions(&backup, sessions, &fault);
-    if (rc == 0)
-        rc = zn_records_load(records, backup.stream);
-    if (rc == 0)
-        rc = apply_tail(&backup, records);
-    zn_sessions_close(&sessions);
-    zn_snapshot_close(&backup);
-    return rc;
-}
-
 static void print_record(const struct zmqnet_record *record, bool json)
 {
     struct zn_text out = {0};
@@ -392,20 +343,16 @@ static void print_record(const struct zmqnet_record *record, bool json)
 /* Returns the exit code. */
 static int print_records(const struct zn_options *o)
 {
-    struct zn_records_quota quota = {0};
-    struct zn_records records = {0};
-    zn_records_open(&records, &quota, ZN_STAGED_ENTRY_BYTES);
-    int rc = load_records(o->args[0], &records);
+    zmqnet_backup *backup;
+    struct zmqnet_diag diag;
+    if (zmqnet_backup_open(&backup, o->args[0], &diag) != 0)
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s", diag.text);
     struct zmqnet_record record = {0};
-    while (rc == 0 && !zn_output_gone() &&
-           zmqnet_txn_next(&records.view, &(struct zmqnet_key_range){0}, &record))
+    while (!zn_output_gone() &&
+           zmqnet_txn_next(backup->txn, &(struct zmqnet_key_range){0}, &record))
         print_record(&record, o->json);
-    zn_records_clear(&records);
-    if (rc == 0)
-        return 0;
-    return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: its records cannot be read: %s",
-                              o->args[0],
-                              rc == ZMQNET_ENOMEM ? "out of memory" : "they are malformed");
+    zmqnet_backup_close(&backup);
+    return 0;
 }
 
 static void check_that_it_has_records(const struct zn_inspection *x, const struct zn_options *o)

@@ -30,6 +30,7 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
+#include "log/backup/schedule.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
@@ -238,7 +239,7 @@ static void on_first_read(int status, void *arg)
  * before the ready line. */
 static int open_log(struct server *s, struct zmqnet_diag *diag)
 {
-    const struct zmqnet_raft_options options = {
+    struct zmqnet_raft_options options = {
         .data_dir = s->o->data,
         .program = "zmqnet-serve",
         .replace = s->o->replace,
@@ -252,7 +253,12 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         .arg = s,
         .clients = true,
     };
-    int rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
+    char backups[PATH_MAX];
+    int rc = 0;
+    if (s->o->backups != NULL)
+        rc = zn_backup_schedule_parse(s->o->backups, backups, &options.backups, diag);
+    if (rc == 0)
+        rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
     if (rc != 0)
         return rc;
     const struct zmqnet_raft_call call = {.timeout_ms = FIRST_READ_MS};
@@ -438,10 +444,12 @@ int zn_cmd_serve(const struct zn_options *o)
         limit_arenas();
     static struct server s = {.lock = PTHREAD_MUTEX_INITIALIZER};
     int rc = 0;
-    if ((o->replace || o->restore != NULL) && o->data == NULL)
+    const char *log_option = o->backups != NULL ? "backups" : NULL;
+    if (o->replace || o->restore != NULL)
+        log_option = o->replace ? "replace" : "restore";
+    if (log_option != NULL && o->data == NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
-                        "--%s applies only to a replica with a replicated log",
-                        o->replace ? "replace" : "restore");
+                        "--%s applies only to a replica with a replicated log", log_option);
     zn_command_raise_fd_limit();
     s.o = o;
     s.peers = zn_command_peers(o, true);

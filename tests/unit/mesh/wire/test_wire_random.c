@@ -167,6 +167,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->without_room, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->unrelated, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->blocker, ZN_SHARDS_MAX);
+        want_text(v->logs[i]->backup_error, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -326,6 +327,9 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->problem_code = s->problem_code;
     to->waiting_s = s->waiting_s;
     to->blocker = text(s->blocker);
+    to->backup_index = s->backup_index;
+    to->backup_overdue = s->backup_overdue;
+    to->backup_error = text(s->backup_error);
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -535,6 +539,7 @@ static void make_bools(Body *b)
         log->yielded = log->yielded != 0;
         log->short_of_space = log->short_of_space != 0;
         log->conflict = log->conflict != 0;
+        log->backup_overdue = log->backup_overdue != 0;
     }
 }
 
@@ -717,6 +722,9 @@ static struct zmqnet_raft_status some_log(void)
         .problem_code = (uint32_t)number(),
         .waiting_s = (uint32_t)number(),
         .blocker = some_text(ZN_NAME_LIST_MAX),
+        .backup_index = number(),
+        .backup_overdue = number() % 2 == 0,
+        .backup_error = some_text(ZN_NAME_LIST_MAX),
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),

@@ -19,13 +19,13 @@
  *
  * The functions block. They return 0, or the code of `diag`.
  */
-#ifndef ZN_LOG_ADMIN_BACKUP_CLIENT_H
-#define ZN_LOG_ADMIN_BACKUP_CLIENT_H
+#ifndef ZN_LOG_BACKUP_CLIENT_H
+#define ZN_LOG_BACKUP_CLIENT_H
 
 #include "base/limits.h"
 #include "base/set.h"
 #include "disk/files/snapshot_file.h"
-#include "log/admin/destination.h"
+#include "log/backup/destination.h"
 #include "mesh/wire/log_protocol.h"
 
 /*
@@ -75,6 +75,8 @@ struct zn_backup_options {
     struct zn_backup_prepared prepared;
     /* The client's logger may be called from outside the client's loop. */
     bool shares_logger;
+    /* The file is on the disk of a log, whose appends must not wait for one long sync. */
+    bool syncs_each_chunk;
     uint64_t deadline_us;      /* 0 means no deadline */
     void (*on_progress)(void); /* called before each chunk; may be NULL */
     /* Called when the backup fails over to the replica `to`. `via` and `diag` in struct zn_backup

@@ -5,8 +5,8 @@
  *
  * Functions return 0, or -1 with errno.
  */
-#ifndef ZN_LOG_ADMIN_DESTINATION_H
-#define ZN_LOG_ADMIN_DESTINATION_H
+#ifndef ZN_LOG_BACKUP_DESTINATION_H
+#define ZN_LOG_BACKUP_DESTINATION_H
 
 #include <limits.h>
 #include <stdatomic.h>
@@ -22,7 +22,7 @@ struct zn_destination {
     char name[NAME_MAX + 1];
     struct stat file; /* the file that was found there; its mode is 0 if there was none */
     int fd;
-    char temporary[32]; /* the name of the temporary file in that directory */
+    char temporary[NAME_MAX + 1]; /* the name of the temporary file in that directory */
     atomic_bool has_temporary;
     bool is_stream;
     /* The destination is a stream whose descriptor was already open, and stays open. */
@@ -42,6 +42,9 @@ void zn_destination_inherit(struct zn_destination *to, int fd);
 
 /* Creates the temporary file, or opens the stream. Waits for the reader of a pipe. */
 int zn_destination_open(struct zn_destination *to);
+/* Replaces zn_destination_find() and zn_destination_open() for a caller that chooses the name of
+ * the temporary file. An existing file of that name is removed. Set to->name before publishing. */
+int zn_destination_open_in(struct zn_destination *to, int directory_fd, const char *temporary);
 /* Returns whether a write to this descriptor would end up in the backup. */
 bool zn_destination_is_behind(const struct zn_destination *to, int fd);
 /* Writes at `offset`. The offset is ignored for a stream. */

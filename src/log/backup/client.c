@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-#include "log/admin/backup_client.h"
+#include "log/backup/client.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/errors.h"
@@ -127,10 +128,62 @@ static int request_as_client(struct zn_backup *b, const void *message, size_t by
     return b->receipt ? b->receipt->status : ZMQNET_ENOMEM;
 }
 
+/* A request of a replica to itself. The caller may abandon it, so the last user frees it. */
+struct own_request {
+    struct zn_latch latch;
+    zmqnet_receipt *receipt;
+    atomic_int users_n;
+};
+
+static void release_request(struct own_request *request)
+{
+    if (atomic_fetch_sub(&request->users_n, 1) > 1)
+        return;
+    zmqnet_receipt_free(&request->receipt);
+    pthread_cond_destroy(&request->latch.opened);
+    pthread_mutex_destroy(&request->latch.lock);
+    free(request);
+}
+
+static void on_answered(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
+    struct own_request *request = arg;
+    (void)node;
+    request->receipt = zmqnet_receipt_copy(receipt);
+    zn_latch_open(&request->latch);
+    release_request(request);
+}
+
+/* Unlike zmqnet_request(), this works if the program drives the node itself. The thread that drives
+ * the node may be the one that calls the backup off, and then no answer comes. */
+static int request_as_replica(struct zn_backup *b, const void *message, size_t bytes,
+                              const struct zmqnet_call *call)
+{
+    zmqnet_node *node = b->options.node;
+    struct own_request *request = calloc(1, sizeof *request);
+    if (!request)
+        return ZMQNET_ENOMEM;
+    pthread_mutex_init(&request->latch.lock, NULL);
+    zn_cond_init(&request->latch.opened);
+    request->users_n = 2;
+    int rc = zmqnet_request_async(node, zmqnet_node_name(node), message, bytes, call, on_answered,
+                                  request);
+    if (rc != 0)
+        request->users_n = 1;
+    while (rc == 0 && !zn_latch_wait_until(&request->latch, zn_clock_us() + POLL_MS * ZN_MS))
+        rc = is_called_off(b) ? ZMQNET_ECLOSED : 0;
+    if (rc == 0) {
+        b->receipt = request->receipt;
+        request->receipt = NULL;
+        rc = b->receipt ? b->receipt->status : ZMQNET_ENOMEM;
+    }
+    release_request(request);
+    return rc;
+}
+
 /* Returns 0 if there is a response, whatever its status. */
 static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t timeout_ms)
 {
-    zmqnet_node *node = b->options.node;
     bool is_client = b->client || b->target;
     if (b->options.deadline_us != 0) {
         uint32_t left_ms = (uint32_t)zn_clock_left_ms(b->options.deadline_us);
@@ -152,11 +205,8 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
     const struct zmqnet_call call = {
         .timeout_ms = timeout_ms, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
     zmqnet_receipt_free(&b->receipt);
-    int rc;
-    if (is_client)
-        rc = request_as_client(b, message, bytes, &call);
-    else
-        rc = zmqnet_request(node, zmqnet_node_name(node), message, bytes, &call, &b->receipt);
+    int rc = is_client ? request_as_client(b, message, bytes, &call)
+                       : request_as_replica(b, message, bytes, &call);
     if (is_called_off(b))
         return fail_locally(b, ZMQNET_ECLOSED);
     if (!b->receipt)
@@ -600,7 +650,8 @@ static int transfer(struct zn_backup *b, struct zn_destination *to)
             if (zn_fs_ftruncate(to->fd, 0) != 0)
                 return fail_to_write(b);
         }
-        if (zn_destination_write(to, response->reply, response->reply_bytes, offset) != 0)
+        if (zn_destination_write(to, response->reply, response->reply_bytes, offset) != 0 ||
+            (b->options.syncs_each_chunk && zn_fs_fdatasync(to->fd) != 0))
             return fail_to_write(b);
         b->check = check;
     } while (check.offset < check.header.of.bytes);
@@ -769,6 +820,10 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
         return fail(b, ZN_BACKUP_LOCAL, ZMQNET_EINVAL, "the destination is not a regular file");
     if (rc != 0 || zn_destination_open(to) != 0)
         return fail_to_write(b);
+    zmqnet_node *node = b->options.node;
+    /* The caller might be the thread that drives the node. */
+    if (zmqnet_node_name(node)[0] != '\0' && (rc = zn_node_may_block(node)) != 0)
+        return fail_locally(b, rc);
     rc = zn_backup_choose(b);
     if (rc == 0)
         rc = zn_backup_fetch(b, to);

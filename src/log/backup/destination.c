@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "log/admin/destination.h"
+#include "log/backup/destination.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -168,6 +168,17 @@ static int open_stream(struct zn_destination *to)
     return to->is_untrusted ? fail(EACCES) : 0;
 }
 
+static int create_temporary(struct zn_destination *to)
+{
+    to->has_temporary = true; /* first, since a signal may come during the call */
+    to->fd = zn_fs_open(to->directory_fd, to->temporary, O_CREAT | O_EXCL | O_WRONLY);
+    to->has_temporary = to->fd >= 0;
+    if (to->fd < 0)
+        return -1;
+    zn_volume_share(to->directory_fd, to->fd, S_IRGRP);
+    return 0;
+}
+
 int zn_destination_open(struct zn_destination *to)
 {
     if (to->is_inherited)
@@ -176,13 +187,17 @@ int zn_destination_open(struct zn_destination *to)
         return open_stream(to);
     snprintf(to->temporary, sizeof to->temporary, ".zmqnet-backup-%016" PRIx64,
              zn_rand_incarnation());
-    to->has_temporary = true; /* first, since a signal may come during the call */
-    to->fd = zn_fs_open(to->directory_fd, to->temporary, O_CREAT | O_EXCL | O_WRONLY);
-    to->has_temporary = to->fd >= 0;
-    if (to->fd < 0)
+    return create_temporary(to);
+}
+
+int zn_destination_open_in(struct zn_destination *to, int directory_fd, const char *temporary)
+{
+    *to = (struct zn_destination){.fd = -1, .directory_fd = -1};
+    snprintf(to->temporary, sizeof to->temporary, "%s", temporary);
+    if (enter(to, zn_fs_open(directory_fd, ".", O_PATH)) != 0 ||
+        (zn_fs_unlink(directory_fd, temporary) != 0 && errno != ENOENT))
         return -1;
-    zn_volume_share(to->directory_fd, to->fd, S_IRGRP);
-    return 0;
+    return create_temporary(to);
 }
 
 bool zn_destination_is_behind(const struct zn_destination *to, int fd)

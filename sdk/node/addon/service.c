@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: MIT */
+/* The settings and the directory of a service, and the records of a backup. */
+#include <stdlib.h>
+
+#include "addon.h"
+#include "service/settings.h"
+#include "zmqnet_service.h"
+
+/* process.env, which is not the environment of the process in a worker thread. */
+struct variables {
+    napi_env env;
+    napi_value object;
+    char value[PATH_MAX];
+};
+
+static const char *get_variable(const char *name, void *arg)
+{
+    struct variables *variables = arg;
+    napi_env env = variables->env;
+    return js_to_text(env, js_get(env, variables->object, name), variables->value);
+}
+
+static napi_value text_or_undefined(napi_env env, const char *text)
+{
+    return text && text[0] ? js_text(env, text) : js_undefined(env);
+}
+
+static int to_names(napi_env env, napi_value array, struct zn_service_names *names,
+                    struct zmqnet_diag *diag)
+{
+    uint32_t n = 0;
+    napi_get_array_length(env, array, &n);
+    int rc = n > 0 ? 0 : ZMQNET_EINVAL;
+    names->n = 0;
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        napi_value element = NULL;
+        napi_get_element(env, array, i, &element);
+        const char *name = JS_TO_TEXT(env, element);
+        rc = name ? zn_service_names_add(names, name, diag) : ZMQNET_EINVAL;
+    }
+    return rc;
+}
+
+napi_value addon_find_settings(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct variables variables = {.env = env, .object = arguments.at[2]};
+    struct zn_service_names services;
+    struct zn_service_settings found;
+    struct zmqnet_diag diag = {0};
+    napi_value options = arguments.at[1];
+    const struct zn_service_options given = {
+        .peers = JS_TO_TEXT(env, js_get(env, options, "peers")),
+        .name = JS_TO_TEXT(env, js_get(env, options, "name")),
+        .data_dir = JS_TO_TEXT(env, js_get(env, options, "dataDir")),
+        .key = JS_TO_TEXT(env, js_get(env, options, "keyFile")),
+        .listen = JS_TO_TEXT(env, js_get(env, options, "listen")),
+        .http = JS_TO_TEXT(env, js_get(env, options, "http")),
+        .http_token = JS_TO_TEXT(env, js_get(env, options, "httpToken")),
+        .is_client = js_to_bool(env, js_get(env, options, "isClient")),
+        .services = &services,
+    };
+    const struct zn_environment environment = {get_variable, &variables};
+    int rc = to_names(env, arguments.at[0], &services, &diag);
+    if (rc == 0)
+        rc = zn_service_find_settings(&found, &given, environment, &diag);
+    if (rc != 0)
+        return js_check(env, rc, diag.text);
+    napi_value settings = js_object(env);
+    js_set(env, settings, "peers", js_text(env, found.peers));
+    js_set(env, settings, "name", text_or_undefined(env, found.name));
+    js_set(env, settings, "directory", js_text(env, found.dir));
+    js_set(env, settings, "keyFile", text_or_undefined(env, found.key));
+    js_set(env, settings, "listen", text_or_undefined(env, found.listen));
+    js_set(env, settings, "http", text_or_undefined(env, found.http));
+    js_set(env, settings, "httpToken", text_or_undefined(env, found.http_token));
+    js_set(env, settings, "isSolo", js_bool(env, found.is_solo));
+    js_set(env, settings, "ignoresPeers", js_bool(env, found.ignores_peers));
+    js_set(env, settings, "usesSocket", js_bool(env, found.uses_socket));
+    js_set(env, settings, "asksForPeers", js_bool(env, found.asks_for_peers));
+    return settings;
+}
+
+napi_value addon_find_log_defaults(napi_env env, napi_callback_info info)
+{
+    struct variables variables = {.env = env, .object = js_arguments(env, info).at[0]};
+    const struct zn_environment environment = {get_variable, &variables};
+    struct zn_log_defaults found;
+    struct zmqnet_diag diag;
+    if (zn_service_find_log_defaults(&found, environment, &diag) != 0)
+        return js_check(env, diag.code, diag.text);
+    napi_value defaults = js_object(env);
+    napi_value backups = js_undefined(env);
+    if (found.backups.dir) {
+        backups = js_object(env);
+        js_set(env, backups, "dir", js_text(env, found.backups.dir));
+        if (found.backups.interval_s != 0)
+            js_set(env, backups, "every", js_number(env, 1000.0 * found.backups.interval_s));
+        if (found.backups.keep != 0)
+            js_set(env, backups, "keep", js_number(env, found.backups.keep));
+    }
+    js_set(env, defaults, "replace", js_bool(env, found.replace));
+    js_set(env, defaults, "restore", text_or_undefined(env, found.restore));
+    js_set(env, defaults, "restoreAsCopy", js_bool(env, found.restore_as_copy));
+    js_set(env, defaults, "paused", js_bool(env, found.is_paused));
+    js_set(env, defaults, "backups", backups);
+    return defaults;
+}
+
+napi_value addon_check_directory(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct zn_service_names services;
+    struct zmqnet_diag diag = {0};
+    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
+    int rc = dir ? to_names(env, arguments.at[1], &services, &diag) : ZMQNET_EINVAL;
+    if (rc == 0)
+        rc = zn_service_check_directory(dir, &services, &diag);
+    return js_check(env, rc, diag.text);
+}
+
+napi_value addon_make_solo_peers(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct zmqnet_diag diag = {0};
+    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
+    bool needs_port = js_to_bool(env, arguments.at[1]);
+    int rc = dir ? zn_service_make_solo_peers(dir, needs_port, &diag) : ZMQNET_EINVAL;
+    return js_check(env, rc, diag.text);
+}
+
+/* Returns false after an exception. */
+static bool pass_record(napi_env env, napi_value function, const struct zmqnet_record *record)
+{
+    napi_handle_scope scope;
+    if (napi_open_handle_scope(env, &scope) != napi_ok)
+        return false;
+    napi_value pair[2] = {NULL, js_bytes(env, record->value, record->value_bytes)};
+    napi_create_string_latin1(env, record->key, record->key_bytes, &pair[0]);
+    bool has_returned =
+        napi_call_function(env, js_undefined(env), function, 2, pair, NULL) == napi_ok;
+    napi_close_handle_scope(env, scope);
+    return has_returned;
+}
+
+/* Calls the function with the key of each record, as a binary string, and with its value.
+ * Returns the name of the backup's program. */
+napi_value addon_read_backup(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct zmqnet_diag diag;
+    struct zmqnet_record record = {0};
+    zmqnet_backup *backup;
+    if (zmqnet_backup_open(&backup, JS_TO_TEXT(env, arguments.at[0]), &diag) != 0)
+        return js_check(env, diag.code, diag.text);
+    napi_value program = js_text(env, backup->program);
+    while (zmqnet_txn_next(backup->txn, &(struct zmqnet_key_range){0}, &record) &&
+           pass_record(env, arguments.at[1], &record))
+        continue;
+    zmqnet_backup_close(&backup);
+    return program;
+}

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: MIT */
+/* The settings and the directory of a service, and the records of a backup. Each function returns
+ * (status, text), followed by its result if it has one. The result is None after a failure. */
+#include "native.h"
+
+#include "service/settings.h"
+#include "zmqnet_service.h"
+
+/* The GIL keeps os.environ from changing the environment meanwhile. */
+static const char *get_variable(const char *name, void *arg) { return getenv(name); }
+
+static const struct zn_environment environment = {get_variable, NULL};
+
+static PyObject *path_or_none(const char *path)
+{
+    return path && path[0] ? PyUnicode_DecodeFSDefault(path) : Py_NewRef(Py_None);
+}
+
+/* Takes over the reference to `result`, which is NULL after an exception. */
+static PyObject *succeed(PyObject *result) { return Py_BuildValue("isN", 0, "", result); }
+
+static PyObject *fail(const struct zmqnet_diag *diag)
+{
+    return Py_BuildValue("iNO", diag->code, py_text(diag->text), Py_None);
+}
+
+/* For the format "O&". Fills a `struct zn_service_names` from a list that is not empty. */
+static int to_names(PyObject *list, void *to)
+{
+    struct zn_service_names *names = to;
+    struct zmqnet_diag diag = {.text = "expected a list with the name of each service"};
+    Py_ssize_t n = PyList_Check(list) ? PyList_Size(list) : 0;
+    names->n = 0;
+    for (Py_ssize_t i = 0; i < n; i++) {
+        const char *name;
+        if (!py_to_name(PyList_GetItem(list, i), &name))
+            return false;
+        if (!name || zn_service_names_add(names, name, &diag) != 0)
+            break;
+    }
+    if (n > 0 && names->n == (size_t)n)
+        return true;
+    PyErr_SetString(PyExc_ValueError, diag.text);
+    return false;
+}
+
+static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywords)
+{
+    static char *names[] = {"services", "is_client", "peers", "name",       "data_dir",
+                            "key_file", "listen",    "http",  "http_token", NULL};
+    struct zn_service_names services;
+    struct zn_service_options given = {.services = &services};
+    struct zn_service_settings found;
+    struct zmqnet_diag diag;
+    int is_client;
+    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&pO&O&O&O&O&O&O&", names, to_names,
+                                     &services, &is_client, py_to_name, &given.peers, py_to_name,
+                                     &given.name, py_to_name, &given.data_dir, py_to_name,
+                                     &given.key, py_to_name, &given.listen, py_to_name, &given.http,
+                                     py_to_name, &given.http_token))
+        return NULL;
+    given.is_client = is_client;
+    if (zn_service_find_settings(&found, &given, environment, &diag) != 0)
+        return fail(&diag);
+    PyObject *settings = PyDict_New();
+    py_put(&settings, "peers", path_or_none(found.peers));
+    py_put(&settings, "name", py_text(found.name));
+    py_put(&settings, "directory", path_or_none(found.dir));
+    py_put(&settings, "key_file", path_or_none(found.key));
+    py_put(&settings, "listen", path_or_none(found.listen));
+    py_put(&settings, "http", path_or_none(found.http));
+    py_put(&settings, "http_token", path_or_none(found.http_token));
+    py_put(&settings, "is_solo", PyBool_FromLong(found.is_solo));
+    py_put(&settings, "ignores_peers", PyBool_FromLong(found.ignores_peers));
+    py_put(&settings, "uses_socket", PyBool_FromLong(found.uses_socket));
+    py_put(&settings, "asks_for_peers", PyBool_FromLong(found.asks_for_peers));
+    return succeed(settings);
+}
+
+static PyObject *find_log_defaults(PyObject *module, PyObject *unused)
+{
+    struct zn_log_defaults found;
+    struct zmqnet_diag diag;
+    if (zn_service_find_log_defaults(&found, environment, &diag) != 0)
+        return fail(&diag);
+    PyObject *defaults = PyDict_New();
+    py_put(&defaults, "replace", PyBool_FromLong(found.replace));
+    py_put(&defaults, "restore", path_or_none(found.restore));
+    py_put(&defaults, "restore_as_copy", PyBool_FromLong(found.restore_as_copy));
+    py_put(&defaults, "paused", PyBool_FromLong(found.is_paused));
+    py_put(&defaults, "backups",
+           Py_BuildValue("NII", path_or_none(found.backups.dir), found.backups.interval_s,
+                         found.backups.keep));
+    return succeed(defaults);
+}
+
+static PyObject *check_directory(PyObject *module, PyObject *args)
+{
+    struct zn_service_names services;
+    struct zmqnet_diag diag = {0};
+    const char *dir;
+    if (!PyArg_ParseTuple(args, "yO&", &dir, to_names, &services))
+        return NULL;
+    return py_outcome(zn_service_check_directory(dir, &services, &diag), &diag);
+}
+
+static PyObject *make_solo_peers(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag = {0};
+    const char *dir;
+    int needs_port, status;
+    if (!PyArg_ParseTuple(args, "yp", &dir, &needs_port))
+        return NULL;
+    PY_BLOCKING(status = zn_service_make_solo_peers(dir, needs_port, &diag));
+    return py_outcome(status, &diag);
+}
+
+/* read_backup(path, function) calls the function with a Txn on the backup's records. The result is
+ * the name of the backup's program. */
+static PyObject *read_backup(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag;
+    zmqnet_backup *backup;
+    const char *path;
+    PyObject *function;
+    int status;
+    if (!PyArg_ParseTuple(args, "yO", &path, &function))
+        return NULL;
+    PY_BLOCKING(status = zmqnet_backup_open(&backup, path, &diag));
+    if (status != 0)
+        return fail(&diag);
+    PyObject *txn = py_txn_begin(backup->txn);
+    PyObject *returned = txn ? PyObject_CallFunctionObjArgs(function, txn, NULL) : NULL;
+    py_txn_end(txn);
+    PyObject *result = returned ? py_text(backup->program) : NULL;
+    Py_XDECREF(returned);
+    zmqnet_backup_close(&backup);
+    return succeed(result);
+}
+
+bool py_add_service(PyObject *module)
+{
+    static PyMethodDef functions[] = {
+        PY_METHOD("find_settings", find_settings, PY_KEYWORDS),
+        PY_METHOD("find_log_defaults", find_log_defaults, METH_NOARGS),
+        PY_METHOD("check_directory", check_directory, METH_VARARGS),
+        PY_METHOD("make_solo_peers", make_solo_peers, METH_VARARGS),
+        PY_METHOD("read_backup", read_backup, METH_VARARGS),
+        {0},
+    };
+    return PyModule_AddFunctions(module, functions) == 0;
+}

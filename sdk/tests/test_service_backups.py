@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: MIT
+"""A service in either language takes scheduled backups, and reads one without running its work."""
+
+import sys
+
+import pytest
+
+from support import nodejs, python
+from support.mesh import Mesh
+
+pytestmark = [python.unsanitized, pytest.mark.limit(90)]
+
+PROGRAM = """
+import pathlib, sys, threading, zmqnet
+from dataclasses import dataclass
+from pytest import raises
+
+@dataclass
+class Notes:
+    notes: zmqnet.Table[str, str] = zmqnet.table()
+
+    @zmqnet.command
+    def put(self, key: str, text: str) -> None:
+        self.notes[key] = text
+        zmqnet.set_timer(key, 0, Notes.drop, key)
+        zmqnet.enqueue(Notes.mark)
+
+    @zmqnet.command
+    def drop(self, key: str) -> None:
+        del self.notes[key]
+
+    @zmqnet.query
+    def get(self, key: str) -> str | None:
+        return self.notes.get(key)
+
+    @zmqnet.task()
+    def mark(task: zmqnet.Task) -> None:
+        pathlib.Path("marked").touch()
+
+with raises(TypeError, match="BackupSchedule"):
+    zmqnet.open(Notes, backups="backups")
+for wrong in {"every": 1.5}, {"every": 0}, {"every": "1h"}, {"keep": 0}, {"keep": True}:
+    with raises(ValueError):
+        zmqnet.BackupSchedule("backups", **wrong)
+
+backups = zmqnet.BackupSchedule("backups", every=1, keep=5) if sys.argv[1] == "option" else None
+with zmqnet.open(Notes, backups=backups, paused=True, timeout=60) as notes:
+    notes.call(Notes.put, "a", "kept")
+    index = notes.client.status("solo").logs["Notes"].applied_index
+    while notes.client.status("solo").logs["Notes"].backup_index < index:
+        threading.Event().wait(0.01)
+
+newest = max(pathlib.Path("backups").glob("Notes-solo-*"))
+before = newest.read_bytes()
+backup = zmqnet.open_backup(Notes, newest)
+assert backup.call(Notes.get, "a") == "kept"
+with raises(TypeError, match="a backup is read-only"):
+    backup.call(Notes.drop, "a")
+assert not pathlib.Path("marked").exists() and newest.read_bytes() == before
+
+@dataclass
+class Renamed(Notes):
+    pass
+
+with raises(zmqnet.Error, match="is a backup of Notes"):
+    zmqnet.open_backup(Renamed, newest)
+assert zmqnet.open_backup(Renamed, newest, program="Notes").call(Renamed.get, "a") == "kept"
+pathlib.Path("corrupt").write_bytes(before[:-20] + bytes([before[-20] ^ 1]) + before[-19:])
+for path in "corrupt", "missing":
+    with raises(zmqnet.Error, match="cannot be read as a backup"):
+        zmqnet.open_backup(Notes, path)
+print("the end")
+"""
+
+
+@pytest.mark.parametrize("source", ["option", "variable"])
+@pytest.mark.parametrize("language", ["Python", "Node.js"])
+def test_a_scheduled_backup_is_read_without_running_its_work(language, source):
+    with Mesh(1, run=0) as mesh:
+        mesh.path.unlink()
+        # The option takes precedence over the variable.
+        directory = "unused" if source == "option" else "backups"
+        variables = python.ENVIRONMENT | {"ZMQNET_BACKUPS": f"{directory},every=1s"}
+        if language == "Python":
+            (mesh.dir / "notes.py").write_text(PROGRAM)
+            argv = sys.executable, "notes.py"
+        else:
+            argv = "node", nodejs.program("backups_of_a_service.mjs")
+        program = mesh.spawn(*argv, source, extra_env=variables)
+        assert program.wait(60) == 0 and program.out.all() == ["the end"]
+        assert not (mesh.dir / "unused").exists()

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/* The limits of this layer. */
+#ifndef ZN_LOG_BACKUP_LIMITS_H
+#define ZN_LOG_BACKUP_LIMITS_H
+
+#include "base/units.h"
+
+#define ZN_BACKUPS_INTERVAL_S_MAX (366u * 24 * 3600)
+#define ZN_BACKUPS_KEEP_MAX 1000
+/* A rotation looks at this many of the replica's files. It leaves any further files to the next
+ * rotation. */
+#define ZN_BACKUPS_LISTED_MAX (4 * ZN_BACKUPS_KEEP_MAX)
+
+/* The pause after a failed backup doubles from the first value to the second. It is never longer
+ * than the interval of the schedule. */
+#define ZN_BACKUP_RETRY_US (10 * ZN_SECOND)
+#define ZN_BACKUP_RETRY_US_MAX (600 * ZN_SECOND)
+
+/* A backup is overdue after this many failures in a row. */
+#define ZN_BACKUP_FAILURES_MAX 4
+/* A backup is also overdue when it is late by one interval, within these bounds. */
+#define ZN_BACKUP_LATE_US_MIN (60 * ZN_SECOND)
+#define ZN_BACKUP_LATE_US_MAX (3600 * ZN_SECOND)
+
+#endif

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'client.c': ['cold'],
+  'destination.c': ['cold'],
+  'rotation.c': ['cold'],
+  'schedule.c': ['cold'],
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/* What belongs to the program as a whole: its environment, its standard error, and the signals that
+ * stop it. Only zmqnet_service.h uses these, because it takes the place of a program's main(). */
+#ifndef ZN_OS_PROGRAM_H
+#define ZN_OS_PROGRAM_H
+
+#include <stdbool.h>
+
+/* getenv(). */
+const char *zn_program_variable(const char *name);
+/* Writes a line to standard error, with one write(). Errors are ignored. */
+void zn_program_print(const char *line);
+
+/* Makes SIGINT, SIGTERM and SIGHUP write their number to a pipe, as one byte, and makes SIGPIPE do
+ * nothing. A signal that is ignored stays ignored. Returns false if the signals are already being
+ * caught. Any thread. */
+bool zn_program_catch_signals(int pipe_fd);
+/* Restores the previous handlers. The pipe may be closed afterwards. */
+void zn_program_release_signals(void);
+
+#endif

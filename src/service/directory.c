@@ -1,0 +1,320 @@
+/* SPDX-License-Identifier: MIT */
+#include "service/directory.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/errors.h"
+#include "base/names.h"
+#include "base/shard_name.h"
+#include "os/entropy.h"
+#include "os/file.h"
+#include "os/fs.h"
+#include "os/socket.h"
+
+#define DIRECTORY_NAME_MAX (ZN_NAME_MAX + sizeof ".data")
+/* Below the ephemeral ports, from which a client could connect to itself. */
+#define SOLO_PORT_MIN 10000
+#define SOLO_PORTS_N 10000
+#define PORT_TRIES 100
+#define PEERS_BYTES_MAX (64u << 10)
+#define DRAFT "peers.new"
+
+int zn_service_path(char path[PATH_MAX], const char *dir, const char *name,
+                    struct zmqnet_diag *diag)
+{
+    if (snprintf(path, PATH_MAX, "%s/%s", dir, name) < PATH_MAX)
+        return 0;
+    return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir, ": the path is too long");
+}
+
+/* ---- names ---- */
+
+int zn_service_names_add(struct zn_service_names *names, const char *name, struct zmqnet_diag *diag)
+{
+    if (!zn_name_is_valid(name))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the name of a service must be 1 to %d of A-Za-z0-9._-, not \"%.80s\"",
+                            ZN_NAME_MAX, name);
+    if (names->n == ZN_RAFT_LOGS_MAX)
+        return zn_error_set(diag, ZMQNET_EFULL, "a replica can open at most %d logs",
+                            ZN_RAFT_LOGS_MAX);
+    stpcpy(names->at[names->n++], name);
+    return 0;
+}
+
+static bool has_name(const struct zn_service_names *names, const char *name)
+{
+    for (size_t i = 0; i < names->n; i++)
+        if (strcmp(names->at[i], name) == 0)
+            return true;
+    return false;
+}
+
+/* Returns the first name of `names` that `others` lacks, or NULL. */
+static const char *find_missing(const struct zn_service_names *names,
+                                const struct zn_service_names *others)
+{
+    for (size_t i = 0; i < names->n; i++)
+        if (!has_name(others, names->at[i]))
+            return names->at[i];
+    return NULL;
+}
+
+static void add_stored_log(const char *entry, void *arg)
+{
+    struct zn_service_names *stored = arg;
+    struct zmqnet_diag unread;
+    struct zn_shard_name shard;
+    if (strcmp(entry, "raft") != 0 && strncmp(entry, "raft-", 5) != 0)
+        return;
+    const char *name = entry[4] ? entry + 5 : "";
+    if (zn_shard_name_parse(name, &shard))
+        name = shard.log;
+    if (!has_name(stored, name))
+        (void)zn_service_names_add(stored, name, &unread);
+}
+
+static int compare_names(const void *a, const void *b) { return strcmp(a, b); }
+
+/* Lists the logs of a data directory. A directory that cannot be read has none, because it may
+ * belong to another user. If it is the service's own directory, opening the log reports that. */
+static void list_logs(const char *dir, const char *subdirectory, struct zn_service_names *stored)
+{
+    char path[PATH_MAX];
+    struct zmqnet_diag unread;
+    stored->n = 0;
+    if (zn_service_path(path, dir, subdirectory, &unread) != 0)
+        return;
+    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    if (fd >= 0)
+        (void)zn_fs_list(fd, add_stored_log, stored);
+    zn_fs_close(&fd);
+    qsort(stored->at, stored->n, sizeof *stored->at, compare_names);
+}
+
+/* ---- the default directory ---- */
+
+static void name_directory(char name[DIRECTORY_NAME_MAX], const char *service)
+{
+    for (; *service; service++)
+        *name++ = (char)(*service >= 'A' && *service <= 'Z' ? *service - 'A' + 'a' : *service);
+    stpcpy(name, ".data");
+}
+
+static bool is_named_after(const char *entry, const struct zn_service_names *services)
+{
+    char name[DIRECTORY_NAME_MAX];
+    for (size_t i = 0; i < services->n; i++) {
+        name_directory(name, services->at[i]);
+        if (strcmp(name, entry) == 0)
+            return true;
+    }
+    return false;
+}
+
+struct search {
+    const struct zn_service_names *services;
+    char found[2][DIRECTORY_NAME_MAX];
+    size_t found_n;
+};
+
+static void note_found(struct search *search, const char *entry)
+{
+    if (search->found_n == 0 || (search->found_n == 1 && strcmp(search->found[0], entry) != 0))
+        stpcpy(search->found[search->found_n++], entry);
+}
+
+static void consider_entry(const char *entry, void *arg)
+{
+    struct search *search = arg;
+    struct zn_service_names stored;
+    const char *extension = strrchr(entry, '.');
+    if (!extension || strcmp(extension, ".data") != 0)
+        return;
+    list_logs(entry, "log", &stored);
+    for (size_t i = 0; i < stored.n; i++)
+        if (has_name(search->services, stored.at[i]) && is_named_after(entry, &stored))
+            note_found(search, entry);
+}
+
+int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names *services,
+                              struct zmqnet_diag *diag)
+{
+    struct search search = {.services = services};
+    char name[DIRECTORY_NAME_MAX], other[PATH_MAX];
+    for (size_t i = 0; i < services->n; i++) {
+        name_directory(name, services->at[i]);
+        if (zn_service_path(other, name, "log", diag) == 0 && zn_fs_access(other) == 0)
+            note_found(&search, name);
+    }
+    int fd = zn_fs_open(AT_FDCWD, ".", O_RDONLY | O_DIRECTORY);
+    if (fd >= 0)
+        (void)zn_fs_list(fd, consider_entry, &search);
+    zn_fs_close(&fd);
+    if (search.found_n == 0)
+        name_directory(search.found[0], services->at[0]);
+    if (zn_file_absolute(search.found[0], dir) != 0 ||
+        (search.found_n > 1 && zn_file_absolute(search.found[1], other) != 0))
+        return zn_error_set(diag, ZMQNET_ECONFIG, "the working directory cannot be used: %s",
+                            strerror(errno));
+    if (search.found_n < 2)
+        return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "both %s and %s have data, but services opened together share one "
+                        "directory. Choose it with an option or with ZMQNET_DATA, and move the "
+                        "other service there with a backup and `restore`",
+                        dir, other);
+}
+
+int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
+                               struct zmqnet_diag *diag)
+{
+    struct zn_service_names stored;
+    list_logs(dir, ".", &stored);
+    if (stored.n > 0)
+        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
+                                     " is the data directory of a log, but a service keeps that in "
+                                     "the subdirectory `log`. Nothing was changed. Use the parent "
+                                     "directory, or move the files into that subdirectory");
+    list_logs(dir, "log", &stored);
+    if (has_name(&stored, "") && !has_name(services, ""))
+        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
+                                     " contains an unnamed log, which a service cannot read. "
+                                     "Nothing was changed. Use another data directory");
+    const char *unopened = find_missing(&stored, services);
+    const char *added = find_missing(services, &stored);
+    if (!unopened || !added)
+        return 0;
+    return zn_error_set_for_path(
+        diag, ZMQNET_ECONFIG, dir,
+        " has the data of the service %s, and not of %s. If you have renamed the service, set its "
+        "option `program` to \"%s\". To run both services, open them in one call. If %s is no "
+        "longer needed, run `zmqnet remove --log-name %s` for the subdirectory `log`",
+        unopened, added, unopened, unopened, unopened);
+}
+
+/* ---- a sole replica ---- */
+
+/* Errors other than a taken port are left to the replica, which explains them. */
+static bool is_taken(const char *address_text)
+{
+    union zn_address address;
+    if (zn_address_parse(address_text, 0, &address) != 0)
+        return false;
+    int fd = zn_socket_open(AF_INET);
+    if (fd < 0)
+        return false;
+    zn_socket_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    bool is_in_use = zn_socket_listen(fd, &address, 1) != 0 && errno == EADDRINUSE;
+    zn_socket_close(fd);
+    return is_in_use;
+}
+
+static int choose_port(json_t *replica, struct zmqnet_diag *diag)
+{
+    char address[32];
+    for (int i = 0; i < PORT_TRIES; i++) {
+        snprintf(address, sizeof address, "127.0.0.1:%u",
+                 SOLO_PORT_MIN + (unsigned)(zn_rand_incarnation() / 2 % SOLO_PORTS_N));
+        if (is_taken(address))
+            continue;
+        if (json_object_set_new(replica, "address", json_string(address)) != 0)
+            return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+        return 0;
+    }
+    return zn_error_set(diag, ZMQNET_EADDRINUSE,
+                        "no port from %d to %d is free. Choose a port in a peers file, and pass "
+                        "that file as `peers`",
+                        SOLO_PORT_MIN, SOLO_PORT_MIN + SOLO_PORTS_N - 1);
+}
+
+static json_t *replica_of(const json_t *peers)
+{
+    return json_array_get(json_object_get(peers, "replicas"), 0);
+}
+
+/* Sets *peers to NULL if the file is missing, or was torn by a power loss. */
+static int read_peers(const char *path, json_t **peers, struct zmqnet_diag *diag)
+{
+    struct stat file;
+    size_t bytes;
+    char *text = malloc(PEERS_BYTES_MAX);
+    int error = text ? zn_file_read(path, 0, text, PEERS_BYTES_MAX, &bytes, &file) : ENOMEM;
+    *peers = error == 0 ? json_loadb(text, bytes, 0, NULL) : NULL;
+    free(text);
+    if (error != 0 && error != ENOENT)
+        return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path, ": %s", strerror(error));
+    if (!json_is_object(replica_of(*peers))) {
+        json_decref(*peers);
+        *peers = NULL;
+    }
+    return 0;
+}
+
+/* Returns 0, or -1 with errno. */
+static int write_draft(int dir, const json_t *peers)
+{
+    char *text = json_dumps(peers, JSON_INDENT(4));
+    if (!text) {
+        errno = ENOMEM;
+        return -1;
+    }
+    size_t bytes = strlen(text) + 1;
+    text[bytes - 1] = '\n';
+    int fd = zn_fs_open(dir, DRAFT, O_WRONLY | O_CREAT | O_TRUNC);
+    errno = fd < 0 ? errno : ENOSPC; /* for a short write */
+    bool is_written =
+        fd >= 0 && zn_fs_pwrite(fd, text, bytes, 0) == (ssize_t)bytes && zn_fs_fsync(fd) == 0;
+    zn_fs_close(&fd);
+    free(text);
+    return is_written ? 0 : -1;
+}
+
+/* The key files of an attempt that was killed may be torn, so they are replaced. */
+static int add_keys(const char *dir, int dir_fd, struct zmqnet_diag *diag)
+{
+    char draft[PATH_MAX], keys[PATH_MAX];
+    if (zn_service_path(draft, dir, DRAFT, diag) != 0 ||
+        zn_service_path(keys, dir, "keys", diag) != 0)
+        return diag->code;
+    (void)zn_fs_unlink(dir_fd, ZN_SOLO_KEY);
+    (void)zn_fs_unlink(dir_fd, "keys/client.key");
+    return zmqnet_keys_init(draft, keys, diag);
+}
+
+static int replace_peers(const char *dir, const json_t *peers, struct zmqnet_diag *diag)
+{
+    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    int rc = 0;
+    bool works = fd >= 0 && write_draft(fd, peers) == 0;
+    if (works && !json_object_get(replica_of(peers), "key"))
+        rc = add_keys(dir, fd, diag);
+    if (rc == 0 && (!works || zn_fs_rename(fd, DRAFT, ZN_SOLO_PEERS) != 0))
+        rc = zn_error_set_for_path(diag, ZMQNET_ESYSTEM, dir,
+                                   ": cannot write " ZN_SOLO_PEERS ": %s", strerror(errno));
+    zn_fs_close(&fd);
+    return rc;
+}
+
+int zn_service_make_solo_peers(const char *dir, bool needs_port, struct zmqnet_diag *diag)
+{
+    char path[PATH_MAX];
+    json_t *peers;
+    if (zn_service_path(path, dir, ZN_SOLO_PEERS, diag) != 0 || read_peers(path, &peers, diag) != 0)
+        return diag->code;
+    const char *address = json_string_value(json_object_get(replica_of(peers), "address"));
+    int rc = 0;
+    if (!peers || (needs_port && address && is_taken(address))) {
+        if (!peers)
+            peers = json_pack("{s:[{s:s}]}", "replicas", "name", ZN_SOLO_NAME);
+        rc = choose_port(replica_of(peers), diag);
+        if (rc == 0)
+            rc = replace_peers(dir, peers, diag);
+    }
+    json_decref(peers);
+    return rc;
+}

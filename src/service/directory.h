@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The directory of the services that a process opens together:
+ *
+ *     log/         the data directory of their logs
+ *     peers.json   only if the program names no peers file: that of the sole replica
+ *     keys/        the keys of that replica and of its client
+ *
+ * The packages add the files with which they elect a worker. The functions block, and return 0 or
+ * the code of `diag`.
+ */
+#ifndef ZN_SERVICE_DIRECTORY_H
+#define ZN_SERVICE_DIRECTORY_H
+
+#include <limits.h>
+
+#include "base/limits.h"
+#include "zmqnet.h"
+
+#define ZN_SOLO_NAME "solo"
+#define ZN_SOLO_PEERS "peers.json"
+#define ZN_SOLO_KEY "keys/" ZN_SOLO_NAME ".key"
+
+/* The names of some services, which are also the names of their logs. */
+struct zn_service_names {
+    size_t n;
+    char at[ZN_RAFT_LOGS_MAX][ZN_NAME_MAX + 1];
+};
+
+/* Adds a name. Fails if the name is invalid, or if there are too many. */
+int zn_service_names_add(struct zn_service_names *names, const char *name,
+                         struct zmqnet_diag *diag);
+
+/* Writes the path of a file in a directory. */
+int zn_service_path(char path[PATH_MAX], const char *dir, const char *name,
+                    struct zmqnet_diag *diag);
+
+/* Finds the default directory, in the working directory. A new one is named after the first
+ * service. An existing one may be named after any service that it stores, because reordering,
+ * adding or removing a service must not leave the data behind. */
+int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names *services,
+                              struct zmqnet_diag *diag);
+
+/* Fails if the directory contains the data of another service, or of a log that was not opened as a
+ * service. Otherwise a second, empty log would start beside that data. */
+int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
+                               struct zmqnet_diag *diag);
+
+/* Writes the peers file and the keys of a sole replica into an existing directory, unless they are
+ * there. If the replica is about to listen, pass `needs_port`. The replica then gets another port
+ * if its port is taken. The caller must keep other processes from doing the same meanwhile. */
+int zn_service_make_solo_peers(const char *dir, bool needs_port, struct zmqnet_diag *diag);
+
+#endif

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * How the options of open() and the environment become the settings of a service, in C, Python and
+ * Node.js alike. The packages call these functions and those of directory.h directly, because they
+ * elect a worker between finding the settings and opening the replica.
+ *
+ * Each file of this layer calls only files further down:
+ *
+ *   open.c       opens, runs and closes a service in C
+ *   settings.c   the defaults and the environment variables
+ *   directory.c  the directory of a service, and the peers file of a sole replica
+ *   backup.c     loads the records of a backup
+ *
+ * The functions block, and return 0 or the code of `diag`.
+ */
+#ifndef ZN_SERVICE_SETTINGS_H
+#define ZN_SERVICE_SETTINGS_H
+
+#include <limits.h>
+
+#include "service/directory.h"
+#include "zmqnet_raft.h"
+
+/* `get` returns the value of a variable, which must stay valid until the next call, or NULL. A
+ * worker thread of Node.js has an environment of its own. */
+struct zn_environment {
+    const char *(*get)(const char *name, void *arg);
+    void *arg;
+};
+
+/* What the program has passed to open(). NULL and "" select the default. */
+struct zn_service_options {
+    const char *peers, *name, *data_dir, *key, *listen, *http, *http_token;
+    bool is_client; /* the process does not want to run the replica */
+    const struct zn_service_names *services;
+};
+
+/* What all services of a process share. A string that is not set is "". All paths are absolute,
+ * because the replica may start long after the program has changed its working directory. */
+struct zn_service_settings {
+    char peers[PATH_MAX], name[PATH_MAX], dir[PATH_MAX], key[PATH_MAX];
+    char listen[PATH_MAX], http[PATH_MAX], http_token[PATH_MAX];
+    bool is_solo; /* the service has a sole replica, whose peers file is in `dir` */
+    /* A new sole replica is about to start although ./peers.json exists. That is probably a
+     * mistake, so the caller warns. */
+    bool ignores_peers;
+    /* Calls reach the replica `name` through the socket in `dir`, and the others over the network.
+     */
+    bool uses_socket;
+    /* The process is a client that knows only the directory of a named replica. All calls go
+     * through the socket, and the replica supplies the peers file. `peers` is then the directory,
+     * and is used only in messages. */
+    bool asks_for_peers;
+};
+
+int zn_service_find_settings(struct zn_service_settings *settings,
+                             const struct zn_service_options *options,
+                             struct zn_environment environment, struct zmqnet_diag *diag);
+
+/* What the environment says about each log for which the program does not set these options. */
+struct zn_log_defaults {
+    bool replace, restore_as_copy, is_paused;
+    char restore[PATH_MAX];                /* absolute, or "" */
+    struct zmqnet_backup_schedule backups; /* `dir` is NULL, or points to `backups_dir` */
+    char backups_dir[PATH_MAX];
+};
+
+int zn_service_find_log_defaults(struct zn_log_defaults *defaults,
+                                 struct zn_environment environment, struct zmqnet_diag *diag);
+
+#endif
