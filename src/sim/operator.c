@@ -17,7 +17,8 @@ static uintptr_t recipe_thread;
 /* If both sides of a dispute compact the disputed entry, no third replica can decide it. */
 static bool takes_snapshots_often(void)
 {
-    return sim_world.plan->log_entries != 0 || sim_world.plan->snapshot_entries != 0;
+    const struct sim_plan *plan = sim_world.plan;
+    return plan->log_entries != 0 || plan->snapshot_entries != 0 || plan->backups_s != 0;
 }
 
 /* These recipes are about the state of log 0 at their host. */

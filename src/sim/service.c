@@ -403,7 +403,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     if (sim_is_sharded()) {
         options.create_shard = create_shard;
         options.drop_shard = drop_shard;
-    } else if (sim_world.plan->backups_s > 0) {
+    } else if (sim_world.plan->backups_s > 0 && !sim_world.omits_backups) {
         options.backups = (struct zmqnet_backup_schedule){
             SIM_BACKUPS_DIR, sim_world.plan->backups_s, SIM_BACKUPS_KEPT};
     }

@@ -289,15 +289,18 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
     sim_nemesis_suspend();
     sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_world.needs_stop_snapshots = true;
+    sim_world.omits_backups = true;
     EACH_WITH_STATE (each) {
         sim_command_wait();
-        /* The options of the process depend on `needs_stop_snapshots`. */
-        if (each->now.stop_snapshot_ms != ZMQNET_STOP_SNAPSHOT_MS || sim_is_sharded())
+        /* The options of the process depend on these two flags. */
+        if (each->now.stop_snapshot_ms != ZMQNET_STOP_SNAPSHOT_MS || sim_is_sharded() ||
+            sim_world.plan->backups_s > 0)
             sim_service_stop(each);
         sim_service_start(each);
     }
-    sim_sleep(MISTAKE_US); /* until open appends have ended */
+    sim_sleep(MISTAKE_US);           /* until open appends have ended */
     sim_command_wait();
+    sim_world.omits_backups = false; /* the changed program has the schedule again */
 
     switch (sim_is_transactional() ? SIM_REDEPLOY_ANY : how) {
     case SIM_REDEPLOY_ANY: redeploy_transactions(host); break;
