@@ -95,6 +95,7 @@ CALLS = {
     "raft_save_version": "save",
     "peers_shards": "shards",
     "shard_of": "shardOf",
+    "backup_open": "openBackup",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -122,6 +123,7 @@ RENAMED = {
     "shard.raft": "barrier",
     "raft_call.cancel_id": "signal",
     "raft_options.records_bytes_max": "open",
+    "backup_schedule.interval_s": "every",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
@@ -137,7 +139,9 @@ LEFT_OUT = {
     ],
     "JavaScript runs in no thread of the library": ["in_callback"],
     "the garbage collector owns all results": [
+        "backup_close",
         "peers_free",
+        "raft_copy_reply",
         "receipt_copy",
         "receipt_free",
         "result_copy",
@@ -159,6 +163,13 @@ LEFT_OUT = {
     "an EventEmitter takes any number of listeners": ["observe", "callbacks.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
+    "open() elects a worker between the steps of this call": [
+        "service_open",
+        "service_run",
+        "service_close",
+        r"service(_options)?\..*",
+    ],
+    "openBackup() stands for it": [r"backup\..*"],
     "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
     "it is part of a string": ["id.*", "retry_token.*", "diag.*"],
 }
@@ -178,7 +189,7 @@ def uncommented(*paths):
 def test_each_public_name_of_c_has_a_counterpart():
     """Each public name of C is used by the addon, and has its counterpart in the types."""
     addon = uncommented(*PACKAGE.glob("addon/*.c"))
-    declared = set(re.findall(r"\w+", uncommented(PACKAGE / "index.d.ts")))
+    declared = set(re.findall(r"\w+", uncommented(*PACKAGE.glob("**/index.d.ts"))))
     calls = [name.removeprefix("zmqnet_") for name in public.calls()]
     members = [
         f"{struct.removeprefix('zmqnet_')}.{member}"

@@ -97,7 +97,8 @@ COUNTERPARTS = {
     **{
         f"Log({name})": f"raft_options.{name}"
         for name in """data_dir name program version announced_version replace
-       restore restore_as_copy restore_other_log clients leases stop_on_divergence on_leadership""".split()
+       restore restore_as_copy restore_other_log clients leases stop_on_divergence on_leadership
+       backups""".split()
     },
     "State": "raft_options.sync raft_options.digest",
     "Shards": "raft_options.create_shard raft_options.drop_shard",
@@ -107,6 +108,11 @@ COUNTERPARTS = {
     "Query": "raft_options.query raft_answer",
     "command": "raft_options.execute",
     "open(records_bytes_max)": "raft_options.records_bytes_max",
+    "open": "service_open service_run service_close service_options.node",
+    "open(peers)": "service_options.peers",
+    "open(http)": "service_options.http",
+    "open(http_token)": "service_options.http_token",
+    "open_backup": "backup_open backup_close",
     "Watch.close": "raft_cancel_query raft_call.cancel_id",
     "counter_text": "counter_text",
     "Node.health": "health_get health_free",
@@ -130,6 +136,7 @@ COUNTERPARTS = {
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
     "raft_txn": "a service reads its records only in queries",
+    "raft_copy_reply": "the package keeps a reply alive for as long as the library needs it",
     "observe callbacks.logger callbacks.log_level callbacks.on_event callbacks.on_close": "for C libraries; the HTTP server is the only user, and a program has `on_event` and `logging`",
 }
 

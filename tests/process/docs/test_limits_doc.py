@@ -57,6 +57,10 @@ ROWS = {
     "results in client sessions": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
     "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
+    "interval of scheduled backups": "ZN_BACKUPS_INTERVAL_S_MAX days",
+    "scheduled backups that a replica keeps": "ZN_BACKUPS_KEEP_MAX",
+    "failed attempts of a scheduled backup": "ZN_BACKUP_FAILURES_MAX, ZN_BACKUP_RETRY_US s, ZN_BACKUP_RETRY_US_MAX s",
+    "delay of a scheduled backup": "ZN_BACKUP_LATE_US_MIN s, ZN_BACKUP_LATE_US_MAX s",
     "unapplied entries in a backup taken without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
     "ancestors that a restored log records": "ZN_ANCESTORS_MAX",
     "chunks of backups waiting for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
@@ -152,6 +156,7 @@ UNTOLD = {
     "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
     "ZN_EXPECTED_MAX",
     "ZN_FILES_MAX",
+    "ZN_BACKUPS_LISTED_MAX",
     "ZN_FLUSH_BYTES_MAX",
     "ZN_HTTP_EVENTS_MAX",
     "ZN_HTTP_ARGUMENTS_MAX",
@@ -192,6 +197,8 @@ def as_documented(spec):
         value //= number("ZN_MS")
     elif unit == "s":
         value //= number("ZN_SECOND")
+    elif unit == "days":
+        value //= 24 * 3600
     return f"{value} {unit}".rstrip()
 
 
@@ -199,7 +206,7 @@ def as_documented(spec):
 def test_the_table_has_the_numbers_of_the_code():
     table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", TABLES, re.M))
     told = {
-        what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s)\b)?", rest)
+        what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s|days)\b)?", rest)
         for what, rest in table.items()
         if what != "maximum"
     }
