@@ -68,7 +68,7 @@ static void take_dropped(struct zn_events *events, struct zn_raft_event *event)
     snprintf(event->text, sizeof event->text,
              "%" PRIu64
              " events were dropped here, because the program's event callback did not keep up or "
-             "memory ran out. To see the current problems, run: zmqnet status",
+             "memory ran out. The health report lists the current problems",
              events->dropped_n);
     events->dropped_n = 0;
 }

@@ -65,8 +65,8 @@ static int fail_by_response(struct zn_backup *b)
         return zn_error_set(&b->diag, code, "%.*s", (int)response->text_bytes, response->text);
     const char *why = zmqnet_error_text(code);
     if (code == ZMQNET_ENOLEADER)
-        why = "the replica does not know of a leader, stores no state, or is impaired. To find out "
-              "which, run: zmqnet status";
+        why = "the replica does not know of a leader, stores no state, or is impaired. The health "
+              "report says which";
     else if (code == ZMQNET_EFULL)
         why = "the replica is overloaded, or a callback of its program is stuck";
     else if (code == ZMQNET_EUNKNOWN)

@@ -154,7 +154,7 @@ int zn_backup_serve_chunk(struct zn_group *group, uint64_t token,
     if (!zn_group_keeps_state(group) || zn_group_raft_status(group).last_index == 0)
         return refuse(group, token,
                       "this replica has no copy of the log. Take the backup from another replica. "
-                      "To see the role and the state of each replica, run: zmqnet status");
+                      "The health report lists the role and the state of each replica");
     if (zn_group_is_diverged(group) && index != ZN_LEADERLESS_BACKUP_INDEX)
         return refuse(
             group, token,

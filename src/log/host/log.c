@@ -275,8 +275,8 @@ static int serve_absent_group(const zmqnet_raft *raft, uint64_t token,
     if (operation == ZN_LOG_BACKUP_CHUNK)
         return zn_respond_failure(
             node, token, operation, ZMQNET_ESTATE,
-            "this replica has no copy of the log. Take the backup from another replica. To see the "
-            "role and the state of each replica, run: zmqnet status");
+            "this replica has no copy of the log. Take the backup from another replica. The health "
+            "report lists the role and the state of each replica");
     assert(operation == ZN_LOG_ENTRY);
     return zn_respond(node, token, &(struct zn_log_response){.operation = operation});
 }
