@@ -202,14 +202,14 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
 /* Errors other than a taken port are left to the replica, which explains them. */
 static bool is_taken(const char *address_text)
 {
-    union zn_address address;
-    if (zn_address_parse(address_text, 0, &address) != 0)
+    union zn_address found[ZN_ADDRESSES_MAX];
+    if (zn_address_parse(address_text, 0, found) == 0)
         return false;
-    int fd = zn_socket_open(AF_INET);
+    int fd = zn_socket_open(found[0].any.sa_family);
     if (fd < 0)
         return false;
     zn_socket_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    bool is_in_use = zn_socket_listen(fd, &address, 1) != 0 && errno == EADDRINUSE;
+    bool is_in_use = zn_socket_listen(fd, &found[0], 1) != 0 && errno == EADDRINUSE;
     zn_socket_close(fd);
     return is_in_use;
 }
