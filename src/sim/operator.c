@@ -192,6 +192,7 @@ void sim_operator_start_cluster(void)
         recipe = sim_recipe_start_without_prepared_member;
     else if (plan->rival_file != 0 && plan->members >= 3)
         recipe = sim_recipe_start_with_rival_file;
+    sim_world.in_recipe = recipe != sim_finish_recipe;
     recipe_thread = sim_thread_start(recipe, NULL);
 }
 

@@ -298,7 +298,7 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
             sim_service_stop(each);
         sim_service_start(each);
     }
-    sim_sleep(MISTAKE_US);           /* until open appends have ended */
+    sim_sleep(MISTAKE_US); /* until open appends have ended */
     sim_command_wait();
     sim_world.omits_backups = false; /* the changed program has the schedule again */
 
