@@ -25,6 +25,11 @@ IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
 WRONG_KEYS = {cause_text(cause) for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1)}
 
 
+def is_outage(error: Error) -> bool:
+    """A wrong key also keeps a call from being sent, but waiting does not cure it."""
+    return error.status in OUTAGES and not (error.receipt and error.receipt.why in WRONG_KEYS)
+
+
 class Watch:
     """An iterator over the answers to a query, for `for` or `async for`. See Node.watch().
 
@@ -157,4 +162,4 @@ class Watch:
     def _is_transient(self, error: Error) -> bool:
         if error.status in IMPAIRMENTS:
             return not self._handle.rafts  # a replica has no other one to turn to
-        return error.status in OUTAGES and not (error.receipt and error.receipt.why in WRONG_KEYS)
+        return is_outage(error)

@@ -26,7 +26,7 @@ from .._threads import Mailbox, Thread, locked
 from ..health import Health
 from ..peers import Peers
 from ..results import Error, NoLeader, check
-from ..watch import OUTAGES
+from ..watch import is_outage
 from . import deploy, process
 from .election import SEVERAL, Election, services_in
 from .executor import SCHEMA_QUERY, capture_context
@@ -303,7 +303,7 @@ class Host:
                 self.is_ready = all(result.reply != b"null" for result in results)
             except Error as error:
                 explain(error, Facts("query", target=" or ".join(self._programs), is_service=True))
-                detail = "" if error.status in OUTAGES else f": {error}"
+                detail = "" if is_outage(error) else f": {error}"
                 self.waits_for = f"this process is only a client of {settings.peers}{detail}"
 
     def _siblings(self) -> list[Host]:
