@@ -149,6 +149,7 @@ def test_only_small_values_never_grow():
     assert names - abi.growable() == {
         f"zmqnet_{name}"
         for name in (
+            "backup_schedule",
             "connection",
             "diag",
             "id",

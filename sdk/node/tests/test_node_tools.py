@@ -209,7 +209,7 @@ def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
         'users["é"].age is not valid' in done.out
         and "its tasks would wait (2 are stored)" in done.out
     )
-    assert "cannot be read" in tool(mesh, "rehearse", "app.mjs:Next", "app.mjs", code=1).err
+    assert "cannot be read" in tool(mesh, "rehearse", "app.mjs:Next", "app.mjs", code=2).err
     for wrong in (
         ["App"],
         ["app.mjs:Missing"],

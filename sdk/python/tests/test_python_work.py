@@ -370,7 +370,7 @@ with zmqnet.open_all(Workshop, Rota, timeout=60) as (workshop, _):
     assert workshop.call(Workshop.notes) == {"Workshop": 2}
 
 Renamed = type("Renamed", (Rota,), {})
-assert "program={Renamed: 'Rota'}" in refusal(Workshop, Renamed) and "both named" in refusal(Workshop, Rota, program="X")
+assert '`program` to "Rota"' in refusal(Workshop, Renamed) and "both named" in refusal(Workshop, Rota, program="X")
 _, renamed = zmqnet.open_all(Workshop, Renamed, program={Renamed: "Rota"}, timeout=60)
 assert renamed.call(Renamed.notes) == {"Rota": 2}
 """

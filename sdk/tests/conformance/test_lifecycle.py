@@ -162,7 +162,7 @@ def test_a_renamed_service_keeps_its_data_and_a_namesake_is_refused(mesh, start)
     refused(namesake, "Shop shares no field with the stored data, which has stock")
     assert shop.ask("is_replica")
     shop.close()
-    remedy = "has the data of the service Shop.*open it with `?program(=|: ).Shop"
+    remedy = 'has the data of the service Shop.*set its option `program` to "Shop"'
     refused(shop.start(store, data_dir="shop.data"), remedy)
     assert shop.start(store, program="Shop").ready().command(add("rum")) == 2
     assert [path.name for path in mesh.dir.glob("*.data/log/raft-*")] == ["raft-Shop"]
