@@ -155,6 +155,17 @@ def test_a_worker_fails_over_to_the_other_replicas_and_comes_back(mesh, start):
     assert add(worker, "gin") == 3
 
 
+def test_sql_fails_over_to_the_other_replicas(mesh, start):
+    replicas = start_three(mesh, start)
+    path = {"PATH": f"{env.ZMQNET.parent}:{env.clean()['PATH']}"}
+    worker = start(environment=path, name="alpha", data_dir="alpha", replica=False).ready()
+    assert add(worker, "tea") == 1
+    assert worker.ask("sql", query="SELECT count(*) AS n FROM stock") == [{"n": 1}]
+    replicas["alpha"].proc.kill()
+    assert add(worker, "rum") == 2
+    assert worker.ask("sql", query="SELECT count(*) AS n FROM stock") == [{"n": 2}]
+
+
 @pytest.mark.quick
 def test_a_script_and_the_tools_need_only_the_directory(mesh, start, tool):
     start_three(mesh, start)

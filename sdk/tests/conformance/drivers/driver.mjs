@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, unlinkSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { MeshError, Refused, Replica, index, open, service, table } from "zmqnet";
+import { MeshError, Refused, Replica, index, open, service, sql, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 
 const ROUNDS_MAX = 1000000;
@@ -198,6 +198,7 @@ const requests = {
         return String(reply);
     },
     backup: ({ path }) => handle.client.backup(path),
+    sql: ({ query }) => sql(handle, query),
     async health({ request: _, ...options }) {
         const snakeCase = (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
         const health = await handle.health(translate(options));

@@ -282,6 +282,9 @@ class Driver:
     def backup(self, path):
         return self.handle.client.backup(path)
 
+    def sql(self, query):
+        return zmqnet.sql(self.handle, query)
+
     def health(self, **options):
         health = dataclasses.asdict(self.handle.health(**options))
         return health | {"members": list(health["members"].values())}
