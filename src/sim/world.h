@@ -258,8 +258,8 @@ struct sim_world {
     /* A recipe relies on the snapshot that a replica takes when it stops. New processes then use
      * the default `stop_snapshot_ms`, instead of a random value that may prevent the snapshot. */
     bool needs_stop_snapshots;
-    /* A recipe needs an entry that no snapshot covers. New processes then have no scheduled backups,
-     * because each backup takes a snapshot. */
+    /* A recipe needs an entry that no snapshot covers. New processes then have no scheduled
+     * backups, because each backup takes a snapshot. */
     bool omits_backups;
     /* The step that the operator is following, with its target resolved to a host. */
     struct sim_step recipe;
