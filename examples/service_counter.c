@@ -5,10 +5,11 @@
  *     cc -std=c11 service_counter.c $(pkg-config --cflags --libs zmqnet) -o counter
  *     ./counter &                                 a single replica, with its data in counter.data
  *     zmqnet send --ordered --json --data counter.data next
+ *     zmqnet sql --data counter.data 'SELECT * FROM records'
  *
  * To run one of the replicas in ./peers.json instead, set ZMQNET_NAME and ZMQNET_DATA.
  */
-#include <string.h>
+#include <stdlib.h>
 
 #include <zmqnet_service.h>
 
@@ -18,15 +19,12 @@ static int next(const struct zmqnet_request *request, zmqnet_txn *txn, const voi
     (void)request;
     (void)arg;
     struct zmqnet_record record;
-    unsigned long long count = 0;
+    char text[24] = "";
     if (zmqnet_txn_get(txn, "count", 5, &record))
-        memcpy(&count, record.value, sizeof count);
-    count++;
-    zmqnet_txn_put(txn, "count", 5, &count, sizeof count);
-
-    char text[24];
-    int n = snprintf(text, sizeof text, "%llu", count);
-    return zmqnet_raft_copy_reply(text, (size_t)n, reply, reply_bytes);
+        snprintf(text, sizeof text, "%.*s", (int)record.value_bytes, (const char *)record.value);
+    size_t n = (size_t)snprintf(text, sizeof text, "%llu", strtoull(text, NULL, 10) + 1);
+    zmqnet_txn_put(txn, "count", 5, text, n);
+    return zmqnet_raft_copy_reply(text, n, reply, reply_bytes);
 }
 
 int main(void)

@@ -73,7 +73,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
 /* Start the service unless it is running, and wait until it should be closed. During the call,
  * SIGINT and SIGTERM end the wait, SIGHUP reloads the peers file and the key, and SIGPIPE is
  * ignored. A signal that was already ignored stays ignored. The previous handlers are restored
- * afterwards, so a second SIGTERM ends the process without a clean stop.
+ * afterwards, so a second SIGTERM ends the process without a clean stop. Until the service is
+ * ready, the call logs the summary of the health report as a warning.
  * diag       on failure, receives the problem and its remedy. May be NULL.
  * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_start(), or:
  * ZMQNET_ECLOSED  a fatal event has stopped the log

@@ -42,7 +42,9 @@ int zn_parse_duration_us(const char *text, uint64_t *out)
     static const struct {
         const char *name;
         uint64_t us;
-    } units[] = {{"h", 3600000000}, {"m", 60000000}, {"s", 1000000}, {"ms", 1000}, {"us", 1}};
+    } units[] = {{"d", 86400000000}, {"h", 3600000000}, {"m", 60000000},
+                 {"s", 1000000},     {"ms", 1000},      {"us", 1}};
+    const size_t units_n = sizeof units / sizeof *units;
     uint64_t sum = 0;
     uint64_t n;
     size_t unit = 0; /* the next number has this one, or a shorter one */
@@ -54,10 +56,10 @@ int zn_parse_duration_us(const char *text, uint64_t *out)
         if (!parse_digits(&text, &n))
             return ZMQNET_EINVAL;
         size_t letters = strcspn(text, "0123456789");
-        while (unit < 5 && (strlen(units[unit].name) != letters ||
-                            strncmp(text, units[unit].name, letters) != 0))
+        while (unit < units_n && (strlen(units[unit].name) != letters ||
+                                  strncmp(text, units[unit].name, letters) != 0))
             unit++;
-        if (unit == 5)
+        if (unit == units_n)
             return ZMQNET_EINVAL;
         if (__builtin_mul_overflow(n, units[unit].us, &n) || __builtin_add_overflow(sum, n, &sum))
             return ZMQNET_EINVAL;

@@ -12,7 +12,7 @@
 /* Parses a decimal number between `min` and `max`. */
 int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 /* Parses a duration such as "250us", "2s", "400ms", "1m30s", "1h" or "0" into microseconds. Units
- * must appear in the order h, m, s, ms, us. */
+ * must appear in the order d, h, m, s, ms, us. */
 int zn_parse_duration_us(const char *text, uint64_t *out);
 /* Parses a size such as "32", "64K", "1M" or "1G" into bytes. The suffixes are powers of 1024. */
 int zn_parse_size(const char *text, uint64_t *out);

@@ -13,7 +13,13 @@
 #include "os/poller.h"
 #include "os/program.h"
 #include "service/settings.h"
+#include "zmqnet_health.h"
 #include "zmqnet_service.h"
+
+/* While the service is not ready after its start, it says why at these times. */
+#define FIRST_REPORT_MS 3000
+#define REPORT_MS 30000
+#define HEALTH_TIMEOUT_MS 1000
 
 struct service {
     zmqnet_service shown; /* must be the first member */
@@ -269,12 +275,30 @@ static void reload(struct service *service)
                         "%s", diag.text[0] ? diag.text : zmqnet_error_text(rc));
 }
 
+/* Returns whether the service is still waiting to become ready. */
+static bool explain_wait(const struct service *service)
+{
+    struct zmqnet_raft_status status;
+    zmqnet_health *health;
+    zmqnet_raft_status_get(service->shown.raft, &status, sizeof status);
+    if (status.ready)
+        return false;
+    if (zmqnet_health_get(service->shown.node, status.name, HEALTH_TIMEOUT_MS, &health) != 0)
+        return true;
+    if (health->problems_n > 0)
+        zn_logger_write(zn_node_logger(service->shown.node), ZMQNET_LEVEL_WARN, "service.waiting",
+                        "%s %s", health->summary, zmqnet_health_problem(health, 0)->remedy);
+    zmqnet_health_free(&health);
+    return true;
+}
+
 /* The pipe receives the number of a signal, or 0 after a failure. */
 static void wait_for_stop(struct service *service, int fd)
 {
-    for (;;) {
+    for (int timeout_ms = FIRST_REPORT_MS;;) {
         unsigned char number;
-        (void)zn_poll_readable(fd, -1);
+        if (zn_poll_readable(fd, timeout_ms) == 0)
+            timeout_ms = explain_wait(service) ? REPORT_MS : -1;
         if (zn_pipe_read(fd, &number, 1) != 1)
             continue;
         if (number != SIGHUP)

@@ -91,6 +91,10 @@ static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log 
     ZN_FOUND(f, NOT_SET_UP, "", needs_person,
              "Writes are not possible, because the installation is not set up yet%s.",
              c->silent_n > 0 ? ", or the machines with its data are down" : "");
+    if (c->voters_n == 1 && !needs_person) {
+        ZN_ADVISE(f, "Wait. The replica is creating its log.");
+        return;
+    }
     ZN_ADVISE(
         f,
         "Start every %s with a data directory and the same peers file. A new log needs all of "
@@ -131,7 +135,8 @@ static void report_no_leader(struct zn_findings *f, const struct zn_survey_log *
         return;
     }
     if (c->waiting_s < ZN_HEALTH_PATIENCE_S) {
-        ZN_FOUND(f, NO_LEADER, "", false, "Writes are paused while the machines choose a leader.");
+        ZN_FOUND(f, NO_LEADER, "", false, "Writes are paused while the %s.",
+                 c->voters_n == 1 ? "machine starts" : "machines choose a leader");
         ZN_ADVISE(f, "Wait. An election takes a few seconds.");
         return;
     }

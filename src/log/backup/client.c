@@ -472,7 +472,7 @@ static bool is_unconfirmed(const struct zn_backup *b)
 static int check_dispute(struct zn_backup *b)
 {
     b->is_disputed |= b->response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
-    if (!b->is_disputed || b->options.from)
+    if (!b->is_disputed || (b->options.from && !b->options.needs_confirmation))
         return 0;
     return fail(b, ZN_BACKUP_DISPUTED, ZMQNET_EDIVERGED,
                 "the replica's state is disputed, because it differs from the state of another "
@@ -570,7 +570,7 @@ int zn_backup_choose(struct zn_backup *b)
         return fail_over(b);
     } else if (b->options.survivors && !is_bad_name) {
         rc = choose_survivor(b, b->sources.peers);
-    } else if (b->options.from && is_unconfirmed(b)) {
+    } else if (b->options.from && !b->options.needs_confirmation && is_unconfirmed(b)) {
         b->is_diverged = response->status == ZMQNET_EDIVERGED;
         snprintf(b->via, sizeof b->via, "%s", b->options.from);
     } else {

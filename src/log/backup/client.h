@@ -65,6 +65,8 @@ struct zn_backup_options {
     /* For a client only: take the backup from this replica, even if there is no leader. May be
      * NULL. */
     const char *from;
+    /* `from` only selects the replica. The backup still needs a leader and an undisputed state. */
+    bool needs_confirmation;
     /* For a client without `from`: take the backup from the survivor with the most data. */
     bool survivors;
     /* Replace the existing file even if it is further ahead, or is from an unrelated log. */

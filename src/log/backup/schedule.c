@@ -325,8 +325,9 @@ int zn_backup_schedule_parse(const char *text, char dir[PATH_MAX],
         *comma = '\0';
         if (!strchr(comma + 1, '=') || !parse_setting(comma + 1, schedule))
             return zn_error_set(diag, ZMQNET_EINVAL,
-                                "\"%.80s\" is not a setting of scheduled backups. Write a "
-                                "directory, an interval of whole seconds and a number, as in "
+                                "\"%.80s\" is not a valid setting of scheduled backups. Write a "
+                                "directory, an interval with a unit (d, h, m or s), and a number "
+                                "above 0, as in "
                                 "/var/backups/shop,every=6h,keep=28",
                                 comma + 1);
     }

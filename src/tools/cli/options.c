@@ -554,6 +554,9 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     const struct zn_options typed = *o;
     if (rc == 0)
         rc = apply_environment(variable, given, o, problem);
+    o->has_inherited_name = o->name != NULL && typed.name == NULL;
+    if (typed.backup == NULL && (typed.local_data != NULL || typed.peers != NULL))
+        o->backup = NULL; /* the command line asks for the running service */
     o->verbosity -= o->verbose < o->verbosity ? o->verbose : o->verbosity;
     if (rc == 0 && o->help && o->verb != ZN_VERB_help) {
         o->args[0] = (char *)zn_verbs[o->verb].name;

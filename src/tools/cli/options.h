@@ -112,6 +112,8 @@ struct zn_options {
     const char *local_data;
     /* The replica in local_data supplies the peers file, and `peers` is only for messages. */
     bool asks_for_peers;
+    /* `name` comes from ZMQNET_NAME, which is often set for the replica of the same machine. */
+    bool has_inherited_name;
     bool replace, restore_as_copy, restore_other_log;
     bool ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart, restart_empty;

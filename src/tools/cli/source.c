@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "log/backup/client.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
@@ -33,6 +34,18 @@ static void check_log_name(const struct zn_options *o, const struct zn_snapshot_
                         o->log_name);
 }
 
+static void warn_of_doubts(struct zn_export *x, const struct zn_backup *backup)
+{
+    if (backup->is_disputed || backup->is_diverged)
+        zn_export_warn(x, "this is the data of %s, which differs from that of other members",
+                       backup->via);
+    if (!backup->is_confirmed)
+        zn_export_warn(x,
+                       "no leader has confirmed the data of %s. It may be stale, and its last "
+                       "writes may never have been acknowledged",
+                       backup->via);
+}
+
 void zn_source_open(const struct zn_options *o, struct zn_export_source *source, bool needs_sqlite)
 {
     struct zn_export *x = &source->export;
@@ -48,7 +61,7 @@ void zn_source_open(const struct zn_options *o, struct zn_export_source *source,
 
     struct zn_fault fault;
     if (!o->backup)
-        zn_temporary_backup_take(o, x->directory, source->path);
+        warn_of_doubts(x, zn_temporary_backup_take(o, x->directory, source->path));
     int rc = zn_backup_records_open(&source->backup, o->backup ? o->backup : source->path, &fault);
     if (!o->backup)
         zn_temporary_backup_remove();

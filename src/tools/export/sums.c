@@ -92,6 +92,10 @@ static void change(sqlite3_context *context, sqlite3_value *value, int sign)
         number.at = (const char *)sqlite3_value_text(value);
         number.n = (size_t)sqlite3_value_bytes(value);
     }
+    if (type == SQLITE_BLOB) {
+        sqlite3_result_error(context, "a sum cannot include a blob. hex() shows its bytes", -1);
+        return;
+    }
     if (!number.at || !zn_span_is_number(number)) {
         refuse(context, number.at ? number.at : "", "it is not a number");
         return;

@@ -46,6 +46,7 @@ def test_each_member_rotates_its_own_backups_and_a_witness_takes_none():
         log.begin(*log.names, args=("--backups", "backups,every=1s,keep=2"))
         indexes = [append_and_back_up(log, "alpha", "bravo") for _ in range(3)]
         assert not status_of(log, "charlie")["backup_overdue"]
+        assert "scheduled backup at alpha: entry" in log.zmqnet("status").out
         log.finish()
         assert files_of(log, "charlie") == []
         for name in "alpha", "bravo":
@@ -174,7 +175,7 @@ def test_a_program_that_drives_its_node_takes_backups_and_closes():
     "args, text",
     [
         (("--backups", "b"), "--backups applies only"),
-        (("--data", "d", "--backups", "b,6h"), '"6h" is not a setting'),
+        (("--data", "d", "--backups", "b,6h"), '"6h" is not a valid setting'),
         (("--data", "d", "--backups", "b,keep=1001"), "the limit is 1000"),
         (("--data", "d", "--backups", ",keep=1"), "need a directory"),
     ],

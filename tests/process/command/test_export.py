@@ -219,3 +219,10 @@ def test_only_the_command_links_sqlite():
     for binary in env.ZMQNET, *binaries:
         has_sqlite = "sqlite" in proc.run("readelf", "--dynamic", "--dyn-syms", binary).out
         assert has_sqlite == (binary == env.ZMQNET), binary
+
+
+def test_a_name_that_promises_another_format_is_refused(here):
+    for args in ["x.json"], ["x.csv"], ["--jsonl", "x.db"]:
+        assert "does not match its name" in here.export(*args, code=2).err
+    assert not list(here.path.glob("x.*"))
+    assert "as JSON Lines" in here.export("--jsonl", "x.json").err

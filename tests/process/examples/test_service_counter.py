@@ -110,3 +110,31 @@ def test_the_directory_of_another_log_is_refused_and_unchanged():
         counter = start(log, name="alpha", data="alpha")
         assert counter.wait() == 1 and "is the data directory of a log" in counter.err.text()
         assert not (log.dir / "alpha/log").exists()
+
+
+def test_a_replica_says_what_it_waits_for():
+    with Log() as log:
+        alone = start(log, name="alpha", data="alpha")
+        wait_until(lambda: alone.err.matching("service.waiting.*bravo is down"), 60, "the reason")
+
+
+def test_the_variables_of_a_replica_never_make_a_tool_accept_stale_data():
+    def tool(*args, **variables):
+        variables = {"ZMQNET_NAME": "alpha", "ZMQNET_DATA": "alpha", **variables}
+        return proc.run(env.ZMQNET, *args, "--json", cwd=log.dir, extra_env=variables, seconds=60)
+
+    query = "sql", "SELECT value FROM records"
+    with Log() as log:
+        start_members(log, *log.names)
+        assert count(log) == 1 and tool("backup", "one.backup").code == 0
+        assert count(log) == 2
+        row, verdict = tool(*query, "--data", "alpha", ZMQNET_BACKUP="one.backup").jsons
+        assert (row["row"], verdict["warnings"]) == ({"value": "2"}, [])
+
+        log.procs["bravo"].kill()
+        log.procs["charlie"].kill()
+        assert tool("backup", "two.backup").code in (4, 5) and tool(*query).code in (4, 5)
+        for option in ["-n", "alpha"], ["--survivors"]:
+            row, verdict = tool(*query, *option).jsons
+            assert row["row"] == {"value": "2"}
+            assert "no leader has confirmed" in verdict["warnings"][0]

@@ -78,7 +78,13 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
     const char *via = b->o.name != NULL ? b->o.name : answer->receipt->via;
     int result = answer->response.status;
     bool has_source = b->o.name != NULL || b->job.via[0] != '\0';
-    if (result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && !has_source))
+    bool lacks_leader = result == ZMQNET_ENOLEADER || (result == ZMQNET_EUNKNOWN && !has_source);
+    if (lacks_leader && b->is_temporary)
+        zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
+                       "read a backup file instead. The command can also read unconfirmed data, "
+                       "with --survivors or -n NAME",
+                       "%s: the current data cannot be read, because the log has no leader", via);
+    else if (lacks_leader)
         zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
                        "use --survivors to back up the most up-to-date replica that answers, or -n "
                        "NAME to back up a specific replica",
@@ -295,6 +301,8 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
                        b->o.all && !b->job.is_confirmed ? ", unconfirmed" : "");
     }
     zn_output_text(&out);
+    if (b->is_temporary) /* the caller warns */
+        return;
     if (b->job.is_disputed)
         WARN(b,
              "the state of %s differs from that of another member, and no majority decides which "
@@ -357,6 +365,7 @@ static int take(struct backup *b, const char *log, const char *path)
                                     .node = zn_command_client(&b->o, b->peers, NULL, false),
                                     .log = log,
                                     .from = b->o.name,
+                                    .needs_confirmation = b->o.has_inherited_name,
                                     .survivors = b->o.survivors,
                                     .force = b->o.force,
                                     .is_temporary = b->is_temporary,
@@ -585,7 +594,9 @@ static void begin(struct backup *b, const struct zn_options *o)
 {
     b->o = *o;
     b->peers = zn_command_peers(o, false);
-    if (o->survivors && o->name != NULL)
+    if (o->survivors && o->has_inherited_name)
+        b->o.name = NULL;
+    if (o->survivors && b->o.name != NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "use only one of these options",
                         "--survivors cannot be combined with -n, because both select the replica");
     if (o->all && (o->log_name != NULL || strcmp(o->args[0], "-") == 0))
@@ -609,8 +620,8 @@ int zn_cmd_backup(const struct zn_options *o)
 
 /* ---- for other verbs ---- */
 
-void zn_temporary_backup_take(const struct zn_options *o, const char *directory,
-                              char path[PATH_MAX])
+const struct zn_backup *zn_temporary_backup_take(const struct zn_options *o, const char *directory,
+                                                 char path[PATH_MAX])
 {
     struct backup *b = &backup;
     begin(b, o);
@@ -622,6 +633,7 @@ void zn_temporary_backup_take(const struct zn_options *o, const char *directory,
     if (code != 0)
         zn_command_exit(code);
     snprintf(path, PATH_MAX, "%s/%s", directory, b->to.temporary);
+    return &b->job;
 }
 
 void zn_temporary_backup_remove(void) { zn_destination_close(&backup.to); }

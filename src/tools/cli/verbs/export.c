@@ -14,8 +14,6 @@
 #include "tools/cli/source.h"
 #include "tools/cli/verbs/verbs.h"
 
-#define JSONL_SUFFIX ".jsonl"
-
 /* Static, for the handlers of signals and of exit(). */
 static struct {
     const char *path;
@@ -135,10 +133,24 @@ static void write_destination(struct zn_export *x, bool is_jsonl)
         fail_to_write();
 }
 
-static bool has_jsonl_name(const char *path)
+static bool has_suffix(const char *suffix)
 {
-    const char *suffix = strrchr(path, '.');
-    return strcmp(path, "-") == 0 || (suffix && strcmp(suffix, JSONL_SUFFIX) == 0);
+    const char *dot = strrchr(job.path, '.');
+    return dot && strcmp(dot, suffix) == 0;
+}
+
+/* Returns whether to write JSON Lines. Refuses a name that promises another format. */
+static bool choose_format(const struct zn_options *o)
+{
+    bool is_jsonl = o->jsonl || strcmp(job.path, "-") == 0 || has_suffix(".jsonl");
+    bool has_database_name = has_suffix(".db") || has_suffix(".sqlite") || has_suffix(".sqlite3");
+    if (has_suffix(".csv") || (is_jsonl ? has_database_name : has_suffix(".json")))
+        zn_command_fail(o, ZN_PROBLEM_USAGE,
+                        "name the file *.jsonl for JSON Lines. For a SQLite database, run: zmqnet "
+                        "export FILE.db",
+                        "%s would contain %s, which does not match its name", job.path,
+                        is_jsonl ? "JSON Lines" : "a SQLite database");
+    return is_jsonl;
 }
 
 int zn_cmd_export(const struct zn_options *given)
@@ -146,7 +158,7 @@ int zn_cmd_export(const struct zn_options *given)
     struct zn_options o = *given;
     struct zn_export *x = &job.source.export;
     job.path = o.args[0];
-    bool is_jsonl = o.jsonl || has_jsonl_name(job.path);
+    bool is_jsonl = choose_format(&o);
     find_destination(&o, is_jsonl);
     if (job.to.is_inherited && job.to.fd == STDOUT_FILENO)
         o.json = false; /* nothing but the export may go there */
@@ -163,10 +175,12 @@ int zn_cmd_export(const struct zn_options *given)
     zn_json_add(&members, "'rows':%ju,'fields':%ju,'work':%ju,'idempotency_keys':%ju", of->rows_n,
                 of->fields_n, of->work_n, of->outcomes_n);
     if (!x->has_failed && !o.json && !o.quiet && !zn_output_gone())
-        zn_text_printf(&summary,
-                       "exported %s (rows: %ju, fields: %ju, timers and tasks: %ju, idempotency "
-                       "keys: %ju)\n",
-                       x->name, of->rows_n, of->fields_n, of->work_n, of->outcomes_n);
+        zn_text_printf(
+            &summary,
+            "exported %s as %s (rows: %ju, fields: %ju, timers and tasks: %ju, idempotency "
+            "keys: %ju)\n",
+            x->name, is_jsonl ? "JSON Lines" : "SQLite", of->rows_n, of->fields_n, of->work_n,
+            of->outcomes_n);
     int code = zn_source_close(&o, &job.source, zn_text_string(&members));
     zn_output_stderr(&summary);
     zn_text_free(&members);

@@ -383,8 +383,8 @@ static void inspect(const struct zn_options *o, struct zn_inspection *x)
         if (zn_inspect(x, o->args[0], &fault) != 0) {
             if (fault.error == 0 || fault.error == ENOENT)
                 zn_command_fail(o, ZN_PROBLEM_USAGE,
-                                "pass the path of a data directory or a backup. For a service in "
-                                "Python or Node.js, pass the subdirectory `log` of its directory",
+                                "pass the path of a data directory or a backup. For a service, "
+                                "pass the subdirectory `log` of its directory",
                                 "%s: %s", o->args[0], fault.what);
             zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], fault.what);
         }

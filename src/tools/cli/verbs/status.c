@@ -57,7 +57,7 @@ static void health_text(const zmqnet_health *health, struct zn_text *out)
 {
     zn_text_printf(out, "health: %s", zmqnet_verdict_name(health->verdict));
     if (health->verdict != ZMQNET_VERDICT_UNAVAILABLE && health->may_fail_n == 0)
-        zn_text_add(out, ", no machine may fail");
+        zn_text_add(out, ", no spare machine");
     else if (health->verdict != ZMQNET_VERDICT_UNAVAILABLE)
         zn_text_printf(out, ", %u machine%s may fail", health->may_fail_n,
                        zn_text_s(health->may_fail_n));

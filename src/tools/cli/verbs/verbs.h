@@ -13,11 +13,14 @@ ZN_VERBS(ZN_COMMAND)
 /* Appends the summary that `zmqnet help` prints. */
 void zn_help_summary(struct zn_text *out);
 
+struct zn_backup;
+
 /* Takes a backup as `zmqnet backup` does, into a private file in the directory, and writes the
  * file's path to `path`. Exits if that fails. The file is removed when the command exits, also by a
- * signal, unless zn_temporary_backup_remove() has already removed it. */
-void zn_temporary_backup_take(const struct zn_options *o, const char *directory,
-                              char path[PATH_MAX]);
+ * signal, unless zn_temporary_backup_remove() has already removed it. Returns the finished
+ * backup, which says whether it is confirmed. */
+const struct zn_backup *zn_temporary_backup_take(const struct zn_options *o, const char *directory,
+                                                 char path[PATH_MAX]);
 void zn_temporary_backup_remove(void);
 
 #endif

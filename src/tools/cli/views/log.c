@@ -119,11 +119,23 @@ static void put_records(const struct zn_survey_log *r, struct zn_text *out)
                    shift == 10 ? "KiB" : "MiB", (int)zn_records_percent(fullest));
 }
 
+static void put_backups(const struct zn_survey_log *r, struct zn_text *out)
+{
+    ZN_SURVEY_EACH (r, name, own) {
+        if (own->backup_error[0] != '\0')
+            zn_text_printf(out, "  scheduled backup at %s: failed: %s\n", name, own->backup_error);
+        else if (own->backup_index != 0)
+            zn_text_printf(out, "  scheduled backup at %s: entry %" PRIu64 "\n", name,
+                           own->backup_index);
+    }
+}
+
 static void put_log(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
     put_leader(r, out);
     put_records(r, out);
+    put_backups(r, out);
     size_t table = out->n;
     zn_text_add(out, "  name\ton disk\tapplied\tsize\tsync p99\tstate\n");
     bool awaits_bootstrap = log->term == 0 && !log->ready;
