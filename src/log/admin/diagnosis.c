@@ -555,9 +555,10 @@ static bool is_up(const struct zn_survey *survey, const char *name)
 static void advise_on_cause(struct zn_findings *f, const char *name, const char *endpoint,
                             enum zmqnet_cause cause)
 {
-    const char *advice = ZN_REMEDY(name, cause);
+    char buffer[ZN_REMEDY_MAX];
+    const char *advice = zn_remedy(name, cause, buffer);
     if (advice[0] == '\0')
-        advice = ZN_REMEDY(name, ZMQNET_CAUSE_TIMEOUT);
+        advice = zn_remedy(name, ZMQNET_CAUSE_TIMEOUT, buffer);
     ZN_ADVISE(f, "The connection to %s fails: %s. %c%s.", endpoint,
               zmqnet_cause_text(cause != ZMQNET_CAUSE_NONE ? cause : ZMQNET_CAUSE_NO_ANSWER),
               toupper((unsigned char)advice[0]), advice + 1);
