@@ -11,6 +11,10 @@
  * rotation. */
 #define ZN_BACKUPS_LISTED_MAX (4 * ZN_BACKUPS_KEEP_MAX)
 
+/* Backups on the disk of the log leave this multiple of the free space that the log needs now. So
+ * the data can still grow while the health report calls for a person. */
+#define ZN_BACKUP_HEADROOM_FACTOR 2
+
 /* The pause after a failed backup doubles from the first value to the second. It is never longer
  * than the interval of the schedule. */
 #define ZN_BACKUP_RETRY_US (10 * ZN_SECOND)

@@ -174,9 +174,15 @@ static size_t choose_victim(const struct listing *listing, struct zn_rotated_fil
             return i;
     if (listing->n < rotation->keep)
         return listing->n;
-    for (size_t i = listing->n; is_timed_by_clock && i-- > 0;)
-        if (listing->files[i].time_s < added.time_s + rotation->interval_s &&
-            added.time_s < listing->files[i].time_s + rotation->interval_s)
+    if (!is_timed_by_clock)
+        return 0;
+    const struct zn_rotated_file *files = listing->files;
+    for (size_t i = listing->n; i-- > 0;)
+        if (files[i].time_s < added.time_s + rotation->interval_s &&
+            added.time_s < files[i].time_s + rotation->interval_s)
+            return i;
+    for (size_t i = listing->n; i-- > 1;)
+        if (files[i].time_s > added.time_s || files[i].time_s < files[i - 1].time_s)
             return i;
     return 0;
 }

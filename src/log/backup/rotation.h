@@ -17,7 +17,8 @@
  *      names do not decide the order, because the clock may be wrong.
  *   5. After a restart, only the clock can tell whether a backup is due. If the clock is wrong at
  *      each start, each start takes a backup. Such a backup therefore replaces a file from less
- *      than one interval before or after its own time, instead of the oldest file.
+ *      than one interval before or after its own time, instead of the oldest file. If there is
+ *      none, it replaces the latest file whose time contradicts the order of the indexes.
  *
  * The functions block. Those that return an int return 0, or -1 with errno.
  */

@@ -245,6 +245,12 @@ static void end_attempt(struct zn_backup_schedule *schedule, uint64_t now_us)
         note_failure(schedule, attempt->diag.text, now_us);
     else
         schedule->error[0] = '\0';
+    /* A process may be replaced before it has failed often enough. So after a start, a directory
+     * that cannot take the backup counts at once. */
+    bool is_directory_bad =
+        attempt->diag.code == ZMQNET_ESYSTEM || attempt->diag.code == ZMQNET_ENOSPACE;
+    if (attempt->is_first && is_directory_bad)
+        schedule->failures_n = (unsigned)larger(schedule->failures_n, ZN_BACKUP_FAILURES_MAX);
     if (attempt->diag.code != 0 && !attempt->name[0])
         return;
     attempt->is_first = false;
@@ -257,7 +263,7 @@ void zn_backup_schedule_tick(struct zn_backup_schedule *schedule,
 {
     struct attempt *attempt = &schedule->attempt;
     uint64_t now_us = facts->now_us;
-    schedule->needed_bytes = facts->needed_bytes;
+    schedule->needed_bytes = ZN_BACKUP_HEADROOM_FACTOR * facts->needed_bytes;
     if (zn_worker_take(&schedule->worker))
         end_attempt(schedule, now_us);
     if (!facts->keeps_state || facts->log_id == 0) {

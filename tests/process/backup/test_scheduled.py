@@ -99,6 +99,13 @@ def test_a_new_log_leaves_the_backups_of_the_old_log(how):
         assert set(good) < set(files_of(log, "alpha")) and len(files_of(log, "alpha")) == 4
 
 
+def test_a_bad_directory_is_reported_even_if_the_process_is_replaced_soon():
+    with Log(1) as log:
+        log.begin("alpha", args=("--backups", "volume/backups,every=1d"))
+        status = wait_until(lambda: (s := status_of(log, "alpha"))["backup_error"] and s, 30, "it")
+        assert status["backup_overdue"]
+
+
 def test_a_missing_volume_makes_the_backup_overdue_until_it_is_back():
     with Log(1) as log:
         log.begin("alpha", args=("--backups", "volume/backups,every=1s"))

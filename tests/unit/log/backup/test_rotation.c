@@ -160,7 +160,18 @@ ROTATION(restarts_with_a_wrong_clock_replace_only_their_own_backups)
         back_up(10 * i, NOW_S + i * HOUR_S, false);
     for (unsigned i = 1; i <= 6; i++)
         back_up(100 + i, i % 2 ? 20 + i : NOW_S + 4 * HOUR_S + i, true);
-    assert_string_equal(indexes_of(&rotation), "106 105 30 20 ");
+    assert_string_equal(indexes_of(&rotation), "106 30 20 10 ");
+}
+
+ROTATION(restarts_with_different_wrong_dates_keep_the_history)
+{
+    static const int hours[] = {9000, 100, -5000, 200, -9000, 7000};
+    rotation.keep = 4;
+    for (unsigned i = 1; i <= 4; i++)
+        back_up(10 * i, NOW_S + i * HOUR_S, false);
+    for (unsigned i = 0; i < 6; i++)
+        back_up(101 + i, (uint64_t)((int64_t)NOW_S + hours[i] * (int64_t)HOUR_S), true);
+    assert_string_equal(indexes_of(&rotation), "106 40 30 20 ");
 }
 
 ROTATION(other_files_are_left_alone)
