@@ -291,6 +291,22 @@ def release(item_fields, line_fields):
     return Store
 
 
+@dataclasses.dataclass
+class Baskets:
+    prices: zmqnet.Table[int, list[Decimal]] = zmqnet.table()
+
+    @zmqnet.command
+    def fill(self) -> None:
+        self.prices[1] = [Decimal("7"), Decimal("0.5")]
+
+
+def test_a_nested_whole_decimal_is_not_divided_as_an_integer():
+    with start(Baskets) as baskets:
+        baskets.call(Baskets.fill)
+        query = "SELECT value / 2 FROM prices, json_each(_value)"
+        assert rows(baskets, query) == [(3.5,), (0.25,)]
+
+
 def test_absent_fields_get_the_defaults_with_which_they_were_added():
     first = release([], [])
     second = release([("fee", Decimal, Decimal("2.5"))], [("unit", str, "kg")])

@@ -56,7 +56,9 @@ static void export(void *image, size_t bytes)
         zn_export_free(&x);
         x = (struct zn_export){&scan, "fuzz", .directory = "/tmp"};
         zn_export_query(&x, &query);
-        assert(!strstr(x.problem.message, "cannot be written"));
+        /* Other messages may quote the input. */
+        assert(!strstr(x.problem.message, "cannot be written") ||
+               memmem(image, bytes, "cannot be written", 17));
         zn_export_free(&x);
     }
     zn_scan_close(&scan);

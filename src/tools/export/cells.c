@@ -164,18 +164,28 @@ static void put_container(struct zn_value value, struct zn_text *out, bool *is_i
     zn_text_bytes(out, is_list ? "]" : "}", 1);
 }
 
-static void put_json(struct zn_value value, struct zn_text *out, bool *is_inexact)
+/* A whole decimal gets a fraction, because SQLite would otherwise divide it as an integer. */
+static bool put_json_number(struct zn_value value, struct zn_text *out, bool *is_inexact)
 {
     size_t start = out->n;
+    if (!put_number(value, out))
+        return false;
+    const struct zn_span number = text_from(out, start);
+    *is_inexact |= cell_of_number(value, number).is_inexact;
+    if (value.kind != ZN_KIND_INTEGER && !strpbrk(number.at, ".eE"))
+        put(out, zn_span_of(".0"));
+    return true;
+}
+
+static void put_json(struct zn_value value, struct zn_text *out, bool *is_inexact)
+{
     if (value.kind >= ZN_KIND_LIST)
         put_container(value, out, is_inexact);
     else if (value.kind == ZN_KIND_NULL)
         put(out, zn_span_of("null"));
     else if (value.kind == ZN_KIND_BOOLEAN)
         put(out, value.text);
-    else if (is_numeric(value.kind) && put_number(value, out))
-        *is_inexact |= cell_of_number(value, text_from(out, start)).is_inexact;
-    else
+    else if (!is_numeric(value.kind) || !put_json_number(value, out, is_inexact))
         put_quoted(value, out, is_inexact);
 }
 

@@ -173,7 +173,8 @@ def test_a_query_that_writes_or_is_wrong_is_refused(here, query, text):
 
 def test_a_failed_export_changes_no_file(here):
     for name in "old.db", "old.jsonl", "open.db", "open.db-wal":
-        (here.path / name).write_text("old")
+        (here.path / name).write_text('{"old": 1}')
+    (here.path / "damaged").write_bytes(b"?" + (here.path / "python.backup").read_bytes()[1:])
     large = here.path / "records-survivors.backup"
     (here.path / "truncated").write_bytes(large.read_bytes()[:-1])
     flip(large, large.stat().st_size - 20)
@@ -192,6 +193,7 @@ def test_a_failed_export_changes_no_file(here):
     for args, code, text in [
         (["python.backup"], 2, "would replace the backup"),
         (["--jsonl", "truncated"], 2, "would replace the backup"),
+        (["damaged"], 2, "is not an export"),
         (["open.db"], 1, "its journal open.db-wal exists"),
         (["/dev/null"], 2, "not a regular file"),
         (["missing/new.db"], 1, "No such file"),

@@ -66,6 +66,20 @@ static bool is_backup(const struct zn_destination *to)
     return has_header;
 }
 
+/* Whether the file is missing or empty, or begins as an export does. Any other file might be a
+ * damaged or unreadable backup, or a part of a data directory. */
+static bool may_replace(const struct zn_destination *to)
+{
+    static const char sqlite[] = "SQLite format 3";
+    char head[sizeof sqlite] = "";
+    int fd = zn_fs_open(to->directory_fd, to->name, O_RDONLY | O_NONBLOCK);
+    if (fd < 0)
+        return errno == ENOENT;
+    ssize_t n = zn_fs_pread(fd, head, sizeof head, 0);
+    zn_fs_close(&fd);
+    return n == 0 || memcmp(head, "{\"", 2) == 0 || memcmp(head, sqlite, sizeof sqlite) == 0;
+}
+
 /* SQLite would apply the journal of the previous database to the new one, and corrupt it. */
 static void check_journal(const struct zn_options *o, const char *suffix)
 {
@@ -94,6 +108,10 @@ static void find_destination(const struct zn_options *o, bool is_jsonl)
         zn_command_fail(o, ZN_PROBLEM_USAGE,
                         "name another file. To export a backup, pass it with --backup",
                         "the export would replace the backup %s", job.path);
+    if (!job.to.is_stream && !may_replace(&job.to))
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "name another file, or remove this file first",
+                        "%s was not replaced, because it is unreadable or is not an export",
+                        job.path);
     if (!is_jsonl) {
         check_journal(o, "-wal");
         check_journal(o, "-journal");
