@@ -48,6 +48,19 @@ int zn_logstore_listen(const struct zn_logstore *store, int *fd)
     return error;
 }
 
+int zn_logstore_take_renewed_socket(const struct zn_logstore *store, int *old_fd)
+{
+    if (!store->slot) /* the store has left its directory */
+        return -1;
+    struct zn_datadir *files = &store->dir->files;
+    if (atomic_load(&files->renewed_socket_fd) < 0)
+        return -1;
+    int fd = atomic_exchange(&files->renewed_socket_fd, -1);
+    if (fd >= 0)
+        *old_fd = atomic_exchange(&files->socket_fd, fd);
+    return fd;
+}
+
 /* ---- the turn ---- */
 
 /* A job ends only when the caller has all that came before, and has acted on it. */

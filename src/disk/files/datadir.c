@@ -12,6 +12,7 @@
 #include "os/fork.h"
 #include "os/fs.h"
 #include "os/local_socket.h"
+#include "os/socket.h"
 #include "os/volume.h"
 
 #define ID_RANDOM_BITS 22 /* below the milliseconds since 1970, as in member ids */
@@ -242,7 +243,16 @@ int zn_datadir_listen(struct zn_datadir *dir, int *fd)
         return 0;
     dir->has_socket = true;
     *fd = zn_local_socket_listen(dir->fd, dir->real_path);
+    dir->socket_fd = *fd;
     return *fd < 0 ? errno : 0;
+}
+
+/* `fd` may be -1. Closes a renewed socket that nobody has taken. */
+static void set_renewed_socket(struct zn_datadir *dir, int fd)
+{
+    int previous = atomic_exchange(&dir->renewed_socket_fd, fd);
+    if (previous >= 0)
+        zn_socket_close(previous);
 }
 
 void zn_datadir_close(struct zn_datadir *dir)
@@ -251,6 +261,7 @@ void zn_datadir_close(struct zn_datadir *dir)
     if (dir->has_socket && !dir->is_inheritable)
         zn_local_socket_remove(dir->fd);
     dir->has_socket = false;
+    set_renewed_socket(dir, -1);
     zn_fs_close(&dir->lock_fd);
     zn_fs_close(&dir->fd);
     zn_manifest_entries_free(&dir->entries);
@@ -283,6 +294,8 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
     /* The numbers stay, since other threads use them. */
     if (rc == 0 && (zn_fs_dup(fresh.lock_fd, dir->lock_fd) < 0 || zn_fs_dup(fresh.fd, dir->fd) < 0))
         rc = zn_fault_io(fault, "", errno);
+    if (rc == 0 && dir->socket_fd >= 0)
+        set_renewed_socket(dir, zn_local_socket_listen(dir->fd, dir->real_path));
     zn_listing_free(&listing);
     zn_datadir_close(&fresh);
     return rc;

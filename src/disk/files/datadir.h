@@ -59,6 +59,10 @@ struct zn_datadir {
     /* An update of the manifest found that the directory had been removed. The caller may clear
      * this flag. */
     atomic_bool was_removed;
+    atomic_int socket_fd; /* the local socket at which the node listens, or -1 */
+    /* The local socket of the directory that has replaced a removed one, until the node takes it.
+     * Otherwise -1. */
+    atomic_int renewed_socket_fd;
     /* The number after the last segment to which this process has written, or 0. */
     atomic_ullong wal_end;
     /* The size of our files outside the subdirectories, as of zn_datadir_measure(). */
@@ -86,7 +90,11 @@ struct zn_datadir {
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \
-    ((struct zn_datadir){.fd = -1, .lock_fd = -1, .mutex = PTHREAD_MUTEX_INITIALIZER})
+    ((struct zn_datadir){.fd = -1,                                                                 \
+                         .socket_fd = -1,                                                          \
+                         .renewed_socket_fd = -1,                                                  \
+                         .lock_fd = -1,                                                            \
+                         .mutex = PTHREAD_MUTEX_INITIALIZER})
 
 /* Opens the directory, and creates it if it is missing. Refuses a directory that another user can
  * change. Reads no files. `path` is not copied. Call zn_datadir_close() even after an error. */

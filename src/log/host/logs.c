@@ -214,6 +214,20 @@ static void tick_backups(struct zn_logs *logs, uint64_t now_us)
     }
 }
 
+/* A data directory that was removed has lost its socket too. */
+static void renew_local_sockets(struct zn_logs *logs)
+{
+    for (int i = 0; i < logs->n; i++) {
+        const struct zn_log *log = logs->at[i];
+        if (log->is_closing || log->handle.actor->is_detached)
+            continue;
+        int old_fd;
+        int fd = zn_logstore_take_renewed_socket(log->handle.actor->store, &old_fd);
+        if (fd >= 0)
+            zn_node_replace_local_socket(logs->node, old_fd, fd);
+    }
+}
+
 static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_logs *logs = arg;
@@ -235,6 +249,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         zn_bundles_send(&runtime->bundles, logs->node);
     if (runtime->must_pin)
         pin_peers(logs);
+    renew_local_sockets(logs);
     if (now_us >= logs->next_backup_tick_us)
         tick_backups(logs, now_us);
     next_us = zn_earlier(next_us, logs->next_backup_tick_us);

@@ -389,6 +389,11 @@ void zn_node_add_local_socket(zmqnet_node *node, int fd)
     zn_transport_add_local_socket(node->transport, fd);
 }
 
+void zn_node_replace_local_socket(zmqnet_node *node, int old_fd, int fd)
+{
+    zn_transport_replace_local_socket(node->transport, old_fd, fd);
+}
+
 const struct zn_module **zn_node_module(zmqnet_node *node) { return &node->module; }
 
 int zn_node_find(const zmqnet_node *node, const char *name)

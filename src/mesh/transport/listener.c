@@ -203,6 +203,21 @@ bool zn_listener_watch(struct zn_transport *t, bool watch)
     return done;
 }
 
+void zn_transport_replace_local_socket(struct zn_transport *t, int old_fd, int fd)
+{
+    for (int i = 0; i < t->locals_n; i++) {
+        if (t->local_fds[i] != old_fd)
+            continue;
+        bool was_watched = watch_one(t, ZN_LISTENERS_MAX + i, false);
+        zn_socket_close(old_fd);
+        t->local_fds[i] = fd;
+        if (was_watched && !watch_one(t, ZN_LISTENERS_MAX + i, true))
+            zn_timer_set(&t->timers, &t->listen_timer, t->now_us + ZN_STARVED_US);
+        return;
+    }
+    zn_socket_close(fd); /* the transport has stopped listening */
+}
+
 /* ---- accepting ---- */
 
 /* Closes the oldest unauthenticated connection of the address that has the most. */

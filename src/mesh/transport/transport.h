@@ -78,6 +78,8 @@ bool zn_transport_is_local(const struct zn_transport *t);
 /* Takes over a listening local socket, before zn_transport_begin(). There may be one for each
  * log. */
 void zn_transport_add_local_socket(struct zn_transport *t, int fd);
+/* Takes over `fd` in place of the local socket `old_fd`, and closes `old_fd`. */
+void zn_transport_replace_local_socket(struct zn_transport *t, int old_fd, int fd);
 /* Begins to accept and to connect, in the process that runs the loop. Events of the transport have
  * a data.u64 below 1 << 32. Returns 0, ZMQNET_ESYSTEM. */
 int zn_transport_begin(struct zn_transport *t, int epoll_fd);

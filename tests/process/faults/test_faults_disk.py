@@ -221,5 +221,6 @@ def test_ready_again_only_when_a_removed_data_dir_is_whole():
         assert log.zmqnet("send", "--ordered", "-t", "1s", "two").code != 0
         (log.dir / "alpha").mkdir(0o700)
         log.wait_complete()
+        assert log.zmqnet("wait", "--log", "--data", "alpha").code == 0
         log.kill("alpha")
         assert log.zmqnet("inspect", "alpha").code == 0
