@@ -1242,6 +1242,10 @@ struct zmqnet_raft_status {
     bool backup_overdue;
     /* Why the last attempt has failed, or "". It is always "" in zmqnet_raft_status_get(). */
     const char *backup_error;
+
+    /* How long `execute` has been running, if that is 2 s or more and it does not yet count as
+     * stuck. Otherwise 0. All other writes of the log, or of the shard, wait meanwhile. */
+    uint32_t executing_s;
 };
 
 /* Get the i-th member from the status of a log.

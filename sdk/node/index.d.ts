@@ -376,6 +376,8 @@ export interface LogStatus {
     backupOverdue: boolean;
     /** Why the last scheduled backup has failed, or "". */
     backupError: string;
+    /** The seconds for which a slow transaction has been running, until it counts as stuck. */
+    executingS: number;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;

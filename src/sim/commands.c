@@ -278,9 +278,13 @@ static bool shard_is_healthy(struct survey *survey, unsigned log)
 }
 
 /* The answers show a cluster that works, so their diagnosis must not say that writes have stopped.
- * Only full disks stop writes at replicas that are ready. */
+ * Only full disks and slow transactions stop writes at replicas that are ready. */
 static void check_diagnosis(const struct zn_survey *answers)
 {
+    for (size_t i = 0; i < answers->n; i++)
+        for (size_t k = 0; answers->asked[i].status && k < answers->asked[i].status->logs_n; k++)
+            if (answers->asked[i].status->logs[k].executing_s != 0)
+                return;
     zmqnet_health *health;
     int rc = zn_diagnose(answers, NULL, &health);
     assert(rc == 0);

@@ -229,6 +229,8 @@ class LogStatus:
     """Whether a scheduled backup of this replica is overdue."""
     backup_error: str
     """Why the last scheduled backup has failed, or ""."""
+    executing_s: int
+    """The seconds for which a slow transaction has been running, until it counts as stuck."""
     # END GENERATED
 
 

@@ -189,6 +189,12 @@ static void examine_faults(struct zn_findings *f, const struct zn_survey_log *r,
                   "The callback `%s` has not returned for %" PRIu32 " s%s. If it does not return, "
                   "take a backtrace, and restart the replica.",
                   own->stuck, own->stuck_s, ZN_SHARDS_PHRASE(own, stuck));
+    } else if (own->executing_s != 0) {
+        ZN_FOUND(f, STUCK, name, own->executing_s >= ZN_HEALTH_PATIENCE_S,
+                 "The application at %s has been working on one request for %s.", name,
+                 span_of(own->executing_s).text);
+        ZN_ADVISE(f, "The transaction may run until its caller's timeout, and another member then "
+                     "takes over. To end it sooner, take a backtrace, and restart the replica.");
     }
 }
 
@@ -363,8 +369,9 @@ static void examine_records(struct zn_findings *f, const struct zn_survey_log *r
     }
     if (!fullest)
         return;
-    ZN_FOUND(f, STORE_FULL, "", true, "The data has reached %u%% of its size limit.",
-             percent < 100 ? (unsigned)percent : 100);
+    ZN_FOUND(f, STORE_FULL, "", true, "The data has reached %u%% of its size limit%s.",
+             percent < 100 ? (unsigned)percent : 100,
+             percent < 99 ? "" : ", so adding more data may fail");
     ZN_ADVISE(f,
               "The record store cannot grow beyond %" PRIu64
               " bytes. Delete records, add memory, or "

@@ -152,6 +152,12 @@ static bool check_leader(struct zn_findings *f, const struct zn_survey_log *r,
                          const struct census *c)
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->log->leader);
+    if (own && own->executing_s != 0) {
+        ZN_FOUND(f, NOT_SERVING, "", own->executing_s >= ZN_HEALTH_PATIENCE_S,
+                 "Writes are paused until a slow request has finished.");
+        ZN_ADVISE(f, "The leader %s runs one transaction at a time.", own->leader);
+        return true;
+    }
     if (!own || own->ready || (!zn_survey_has_fault(own) && c->ready_copies_n > 0))
         return false;
     bool has_lasted = own->waiting_s >= ZN_HEALTH_PATIENCE_S;

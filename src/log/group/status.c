@@ -217,6 +217,7 @@ static void describe_overload(struct zn_group *group, struct zmqnet_raft_status 
     uint64_t stuck_us = zn_applier_stuck_us(&group->applier);
     status->stuck = stuck_us == 0 ? "" : atomic_load(&group->applier.callback);
     if (stuck_us == 0) {
+        status->executing_s = (uint32_t)(zn_applier_busy_us(&group->applier) / ZN_SECOND);
         stuck_us = zn_snapshot_take_slow_us(&group->snapshot_take, group->actor.now_us);
         status->stuck = stuck_us == 0 ? "" : "save";
     }

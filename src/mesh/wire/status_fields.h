@@ -214,7 +214,9 @@
     X(BOOL, 71, backup_overdue, "backup_overdue", "log_backup_overdue",                            \
       "Whether a scheduled backup of this replica is overdue.")                                    \
     /* Why the last scheduled backup has failed, or "". */                                         \
-    X(NAMES, 72, backup_error, "backup_error", NULL, NULL)
+    X(NAMES, 72, backup_error, "backup_error", NULL, NULL)                                         \
+    /* The seconds for which a slow transaction has been running, until it counts as stuck. */     \
+    X(NUMBER, 73, executing_s, "executing_s", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -142,6 +142,19 @@ def test_a_slow_transaction_commits_while_the_followers_answer_queries():
 
 
 @pytest.mark.limit(120)
+def test_the_health_report_shows_that_writes_wait_for_a_slow_transaction():
+    with Records() as mesh:
+        mesh.begin()
+        leader = kv.leader(mesh)
+        with mesh.client(leader) as client:
+            client.send(append_body(client, leader, "sleep 1000000", 100000))
+            mesh.reports("not_serving", "", "one transaction at a time")
+            mesh.reports("stuck", leader, "until its caller's timeout")
+            assert mesh.health()["verdict"] == "unavailable"
+        mesh.kill(leader)
+
+
+@pytest.mark.limit(120)
 def test_a_leader_resigns_once_its_callback_has_outlasted_the_caller():
     with Records() as mesh:
         mesh.begin()

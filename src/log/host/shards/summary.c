@@ -48,6 +48,8 @@ static void add_stuck_callback(struct zn_shards *shards, const struct zmqnet_raf
 {
     bool is_log_stuck = sum->stuck[0] != '\0' && sum->shards.worst_stuck[0] == '\0';
     sum->shards.stuck_n += shard->stuck[0] != '\0';
+    if (shard->executing_s > sum->executing_s)
+        sum->executing_s = shard->executing_s;
     if (is_log_stuck || shard->stuck_s <= sum->stuck_s)
         return;
     sum->shards.worst_stuck = keep(shards, shard->name);

@@ -330,6 +330,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->backup_index = s->backup_index;
     to->backup_overdue = s->backup_overdue;
     to->backup_error = text(s->backup_error);
+    to->executing_s = s->executing_s;
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -725,6 +726,7 @@ static struct zmqnet_raft_status some_log(void)
         .backup_index = number(),
         .backup_overdue = number() % 2 == 0,
         .backup_error = some_text(ZN_NAME_LIST_MAX),
+        .executing_s = (uint32_t)number(),
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),

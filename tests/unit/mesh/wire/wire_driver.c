@@ -520,6 +520,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .backup_index = 70,
             .backup_overdue = true,
             .backup_error = "the disk is full",
+            .executing_s = UINT32_MAX,
             .last_index = UINT64_MAX,
             .commit_index = UINT64_MAX,
             .applied_index = UINT64_MAX,
