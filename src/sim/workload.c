@@ -289,11 +289,16 @@ static uint64_t failed_appends_n[SIM_LOGS_MAX];
 
 uint64_t sim_workload_failed_appends(unsigned log) { return failed_appends_n[log]; }
 
-/* The calls of a replica that has yet to be added to a running log fail although the log works. */
-static bool is_at_newcomer(const struct call *call)
+/* The calls of a replica that was removed, or has yet to be added to a running log, fail although
+ * the log works. */
+static bool is_at_outsider(const struct call *call)
 {
-    return call->at->host->is_replica && sim_verdict_replica(call->at)->term == 0 &&
-           sim_history_length(call->at->number) > 0;
+    const struct sim_host *host = call->at->host;
+    if (!host->is_replica)
+        return false;
+    bool is_newcomer =
+        sim_verdict_replica(call->at)->term == 0 && sim_history_length(call->at->number) > 0;
+    return !host->listing.listed || is_newcomer;
 }
 
 static void appended(const zmqnet_result *result, void *arg)
@@ -305,7 +310,7 @@ static void appended(const zmqnet_result *result, void *arg)
     if (take_refusal(call, result))
         return;
     call_end(call, status, result->cause);
-    failed_appends_n[call->at->number] += status != 0 && !is_at_newcomer(call);
+    failed_appends_n[call->at->number] += status != 0 && !is_at_outsider(call);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
         if (result->index != call->body->entry_index)
