@@ -16,7 +16,9 @@ pytestmark = pytest.mark.limit(90)
 
 def start(log, **variables):
     variables = {f"ZMQNET_{name.upper()}": str(value) for name, value in variables.items()}
-    return log.spawn(env.BUILD / "service-counter", extra_env=variables)
+    # A shell's background job ignores SIGINT, and a service keeps ignoring such a signal.
+    argv = "env", "--default-signal=INT", env.BUILD / "service-counter"
+    return log.spawn(*argv, extra_env=variables)
 
 
 def start_members(log, *names, **variables):
