@@ -66,6 +66,8 @@
     X(state_on_disk, 0, 0, 1)                                                                      \
     /* The interval of scheduled backups, which a sharded log does not take; 0 means none. */      \
     X(backups_s, 0, 0, 3600)                                                                       \
+    /* `power-loss-at-disk` counts only the calls that write the scheduled backups. */             \
+    X(cuts_backups, 0, 0, 1)                                                                       \
     X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
     /* The number of different keys that transactions write. */                                    \
     X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX)                                                     \

@@ -38,6 +38,26 @@ struct open_file {
 
 enum access { READS, CHANGES, ALLOCATES, SYNCS };
 
+/* Counts a call. Returns whether that has set off a crash, within this time. */
+static bool trips(enum sim_tripwire_kind kind, uint32_t within_us)
+{
+    struct sim_tripwire *wire = &sim_this_machine()->faults.tripwire;
+    if (wire->kind != kind || wire->calls_left == 0 || --wire->calls_left > 0)
+        return false;
+    sim_event_set(wire->crash, sim_now_us() + sim_random_below(within_us + 1));
+    return true;
+}
+
+static bool is_behind_tripwire(const struct sim_inode *inode)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    const struct sim_tripwire *wire = &machine->faults.tripwire;
+    if (wire->kind != SIM_TRIP_DIRECTORY || wire->calls_left == 0)
+        return false;
+    const struct sim_inode *directory = sim_disk_find(machine->disk, wire->directory);
+    return directory && (inode == directory || inode->parent == directory);
+}
+
 /* Returns false, with errno set, if the call fails. */
 static bool access_disk(const struct sim_inode *inode, enum access access)
 {
@@ -45,6 +65,8 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
     if (inode->is_reliable)
         return true;
     assert(!zn_this_thread.node && "the loop of a node never waits for a disk");
+    if (access != READS && is_behind_tripwire(inode))
+        (void)trips(SIM_TRIP_DIRECTORY, 0);
     uint64_t typical_us = access == SYNCS ? machine->hardware.sync_us : CALL_US;
     if (sim_machine_has(machine, SIM_FAULT_SLOW_DISK)) {
         uint64_t sync_us = machine->faults.amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
@@ -55,16 +77,6 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
     if (access == ALLOCATES && sim_inject(SIM_FAULT_FULL_DISK, ENOSPC))
         return false;
     return !sim_inject(access == READS ? SIM_FAULT_READ_ERRORS : SIM_FAULT_WRITE_ERRORS, EIO);
-}
-
-/* Counts a call. Returns whether that has set off a crash, within this time. */
-static bool trips(enum sim_tripwire_kind kind, uint32_t within_us)
-{
-    struct sim_tripwire *wire = &sim_this_machine()->faults.tripwire;
-    if (wire->kind != kind || wire->calls_left == 0 || --wire->calls_left > 0)
-        return false;
-    sim_event_set(wire->crash, sim_now_us() + sim_random_below(within_us + 1));
-    return true;
 }
 
 static void name_changed(const char *how, const char *name, const char *new_name)

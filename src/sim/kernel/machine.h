@@ -37,12 +37,14 @@ enum sim_fault {
 /* Triggers a crash at a particular call to the disk. */
 struct sim_tripwire {
     enum sim_tripwire_kind {
-        SIM_TRIP_NAME,  /* soon after a file is created, renamed or removed */
-        SIM_TRIP_WRITE, /* in the middle of a write */
-        SIM_TRIP_SYNC,  /* soon after a sync, which fails */
+        SIM_TRIP_NAME,      /* soon after a file is created, renamed or removed */
+        SIM_TRIP_WRITE,     /* in the middle of a write */
+        SIM_TRIP_SYNC,      /* soon after a sync, which fails */
+        SIM_TRIP_DIRECTORY, /* before a call that changes or syncs `directory`, or a file in it */
     } kind;
     uint32_t calls_left; /* calls until the crash, or 0 if the tripwire is not set */
     struct sim_event *crash;
+    const char *directory; /* a path; only for SIM_TRIP_DIRECTORY */
 };
 
 /* The faults of a machine. Each fault is stored as the time at which it ends, so all zero is a

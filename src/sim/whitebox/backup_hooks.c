@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Checks each change of a name in the directory of scheduled backups against what a power loss at
- * that moment would leave. So a missing sync fails the run without a power loss.
+ * that moment would leave. So a missing sync fails the run without a power loss. Also checks what
+ * each real power loss has left.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -68,4 +69,52 @@ int __wrap_zn_fs_unlink(int dir, const char *name)
     if (directory && name[0] != '.')
         check_removal(directory, name);
     return __real_zn_fs_unlink(dir, name);
+}
+
+/* The backups in a directory whose contents would survive a power loss. */
+struct census {
+    unsigned n;
+    unsigned durable_n; /* those whose names would survive too */
+    uint64_t durable_index;
+    const struct sim_inode *unfinished;
+};
+
+static struct census take_census(const struct sim_inode *directory)
+{
+    struct census census = {0};
+    for (size_t i = 0; directory && i < directory->links.n; i++) {
+        const struct sim_link *link = &directory->links.at[i];
+        if (link->name[0] == '.') {
+            census.unfinished = link->inode;
+        } else if (sim_file_is_durable(link->inode, 0, UINT64_MAX)) {
+            census.n++;
+            if (!sim_inode_has_durable_path(link->inode))
+                continue;
+            census.durable_n++;
+            census.durable_index = sim_max(census.durable_index, index_of(link->name));
+        }
+    }
+    return census;
+}
+
+SIM_WRAP(sim_disk_lose_power);
+void __wrap_sim_disk_lose_power(struct sim_disk *disk)
+{
+    const struct sim_inode *directory = sim_disk_find(disk, SIM_BACKUPS_DIR);
+    const struct census before = take_census(directory);
+    bool is_synced = before.unfinished && sim_file_is_durable(before.unfinished, 0, UINT64_MAX);
+    ZN_SOMETIMES(before.unfinished && !is_synced, "power fails while a backup is written");
+    ZN_SOMETIMES(is_synced && before.unfinished->bytes > 0,
+                 "power fails before a backup gets its name");
+    ZN_SOMETIMES(before.n > before.durable_n, "power fails before a backup's name is durable");
+    ZN_SOMETIMES(before.durable_n > SIM_BACKUPS_KEPT, "power fails before a backup is removed");
+    ZN_SOMETIMES(directory && directory->durable_links.n > directory->links.n,
+                 "power fails before the removal of a backup is durable");
+
+    __real_sim_disk_lose_power(disk);
+    const struct census after = take_census(sim_disk_find(disk, SIM_BACKUPS_DIR));
+    if (after.n < sim_min(before.durable_n, SIM_BACKUPS_KEPT) ||
+        after.durable_index < before.durable_index)
+        SIM_FAIL(DURABILITY, NULL, "a power loss leaves %u of %u scheduled backups", after.n,
+                 before.durable_n);
 }
