@@ -65,7 +65,7 @@ export async function startCommand(words, stdio) {
     const child = spawn(findCommand(), words, { env: Object.fromEntries(variables), stdio });
     await once(child, "spawn").catch((error) => {
         if (error.code !== "ENOENT") throw error;
-        const text = "reading a backup needs the command `zmqnet`, which is not in the PATH";
+        const text = "SQL and exports need the command `zmqnet`, which is not in the PATH";
         throw errorOf(STATUS.ECONFIG, text);
     });
     return child;

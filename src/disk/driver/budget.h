@@ -48,7 +48,7 @@ struct zn_disk_budget {
      * compact all the time. */
     uint64_t new_logs_bytes;
     uint64_t reserve_bytes;
-    /* The reserve, the slack and the margin. Scheduled backups leave this much of the disk free. */
+    /* The reserve, the slack and the margin. Scheduled backups leave a multiple of this free. */
     uint64_t needed_bytes;
     uint64_t wal_bytes_max;       /* the limit on the segments in use; 0: there is no limit */
     uint64_t snapshots_bytes_max; /* the limit on all snapshots being written at one time */

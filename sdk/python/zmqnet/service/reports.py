@@ -101,9 +101,7 @@ def find_command() -> str:
     bundled = pathlib.Path(__file__).parents[1] / "bin/zmqnet"
     if command := str(bundled) if bundled.exists() else shutil.which("zmqnet"):
         return command
-    raise Error(
-        "reading a backup needs the command `zmqnet`, which is not in the PATH", lib.ECONFIG
-    )
+    raise Error("SQL and exports need the command `zmqnet`, which is not in the PATH", lib.ECONFIG)
 
 
 def environment() -> dict[str, str]:
