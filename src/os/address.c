@@ -100,7 +100,8 @@ int zn_lookup_begin(const char *host, uint16_t port)
     l->fd = fds[1];
     l->port = port;
     snprintf(l->host, sizeof l->host, "%s", host);
-    if (zn_thread_start(&thread, lookup_main, l)) {
+    /* getaddrinfo() runs the modules that nsswitch.conf names, whose needs we do not know. */
+    if (zn_thread_start(&thread, ZN_STACK_LARGE, lookup_main, l)) {
         zn_thread_detach(thread);
         return fds[0];
     }

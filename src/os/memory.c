@@ -86,7 +86,7 @@ static void *trim(void *arg)
 void zn_memory_trim(void)
 {
     pthread_t thread;
-    if (zn_thread_start(&thread, trim, NULL))
+    if (zn_thread_start(&thread, ZN_STACK_SMALL, trim, NULL))
         zn_thread_detach(thread);
 }
 #else

@@ -158,7 +158,7 @@ static int supervise(struct zn_process *p)
 {
     if (fcntl(p->control[0], F_SETOWN, p->pid) != 0 || fcntl(p->control[0], F_SETSIG, SIGKILL) != 0)
         return errno;
-    return zn_thread_start(&p->reaper, reap, p) ? 0 : EAGAIN;
+    return zn_thread_start(&p->reaper, ZN_STACK_SMALL, reap, p) ? 0 : EAGAIN;
 }
 
 static bool open_descriptors(struct zn_process *p)

@@ -2,6 +2,7 @@
 #include "os/thread.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <sched.h>
 #include <time.h>
 
@@ -10,21 +11,31 @@
 
 _Thread_local struct zn_thread_locals zn_this_thread;
 
-bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
+static int create(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
 {
     pthread_attr_t attributes;
-    size_t stack_bytes = 0;
-    if (pthread_attr_init(&attributes) != 0)
-        return false;
-    pthread_attr_getstacksize(&attributes, &stack_bytes);
-    if (stack_bytes < ZN_THREAD_STACK_BYTES)
-        pthread_attr_setstacksize(&attributes, ZN_THREAD_STACK_BYTES);
+    size_t default_bytes = 0;
+    int rc = pthread_attr_init(&attributes);
+    if (rc != 0)
+        return rc;
+    pthread_attr_getstacksize(&attributes, &default_bytes);
+    if (stack == ZN_STACK_SMALL || default_bytes < stack)
+        pthread_attr_setstacksize(&attributes, stack);
 
     sigset_t before;
     zn_signals_block_all(&before);
-    int rc = pthread_create(thread, &attributes, run, arg);
+    rc = pthread_create(thread, &attributes, run, arg);
     zn_signals_set_mask(&before);
     pthread_attr_destroy(&attributes);
+    return rc;
+}
+
+bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
+{
+    int rc = create(thread, stack, run, arg);
+    /* glibc puts the program's thread-local variables on the stack, and they may not fit. */
+    if (rc == EINVAL && stack == ZN_STACK_SMALL)
+        rc = create(thread, ZN_STACK_LARGE, run, arg);
     return rc == 0;
 }
 

@@ -6,14 +6,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The minimum stack size of our threads. They run the program's callbacks, so they get as much
- * stack as a main thread usually has. The default is 128 KiB with musl, and depends on `ulimit -s`
- * with glibc. */
-#define ZN_THREAD_STACK_BYTES (8u << 20)
+/* The sizes of stacks. We choose them, because the default is 128 KiB with musl, and depends on
+ * `ulimit -s` with glibc. */
+enum zn_stack {
+    /* For a thread that runs only our own code. The size matters although few pages are touched,
+     * because `ulimit -d` and strict overcommit count the whole stack. */
+    ZN_STACK_SMALL = 1280 << 10,
+    /* For a thread that runs the program's callbacks: at least what a main thread usually has. */
+    ZN_STACK_LARGE = 8 << 20,
+};
 
 /* Starts a thread that blocks all signals except crash signals. A thread that runs the program's
  * callbacks then sets its own mask. Returns false if no thread can be made. */
-bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
+bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg);
 void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);
 void zn_thread_yield(void);

@@ -85,6 +85,12 @@ static void *pool_thread_main(void *arg)
     return NULL;
 }
 
+/* Only a thread that runs the program's callbacks has a signal mask of its own. */
+static enum zn_stack stack_for(const sigset_t *wanted_mask)
+{
+    return wanted_mask ? ZN_STACK_LARGE : ZN_STACK_SMALL;
+}
+
 /* With the lock: one for each worker that would find none. Without memory, a later turn tries. */
 static void start_pool_threads(struct zn_pool *pool, unsigned threads_max)
 {
@@ -96,7 +102,8 @@ static void start_pool_threads(struct zn_pool *pool, unsigned threads_max)
         thread->pool = pool;
         if (pool->wanted_mask)
             thread->mask = *pool->wanted_mask;
-        if (!zn_thread_start(&thread->thread, pool_thread_main, thread)) {
+        if (!zn_thread_start(&thread->thread, stack_for(pool->wanted_mask), pool_thread_main,
+                             thread)) {
             free(thread);
             return;
         }
@@ -269,7 +276,7 @@ static void start_thread(struct zn_worker *worker)
 {
     if (worker->wanted_mask)
         worker->mask = *worker->wanted_mask;
-    if (zn_thread_start(&worker->thread, thread_main, worker))
+    if (zn_thread_start(&worker->thread, stack_for(worker->wanted_mask), thread_main, worker))
         worker->state = ZN_WORKER_STARTED;
 }
 

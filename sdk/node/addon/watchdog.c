@@ -106,7 +106,7 @@ napi_value addon_new_watchdog(napi_env env, napi_callback_info info)
         .lock = PTHREAD_MUTEX_INITIALIZER,
     };
     zn_cond_init(&watchdog->wake);
-    if (!zn_thread_start(&watchdog->thread, watch, watchdog)) {
+    if (!zn_thread_start(&watchdog->thread, ZN_STACK_SMALL, watch, watchdog)) {
         pthread_cond_destroy(&watchdog->wake);
         free(watchdog);
         return js_check(env, ZMQNET_ESYSTEM, "cannot start the thread of the watchdog");

@@ -361,7 +361,7 @@ int zn_node_start(zmqnet_node *node)
 {
     zn_signals_get_mask(&node->signal_mask);
     atomic_store(&node->threaded, true);
-    bool started = zn_thread_start(&node->thread, run, node);
+    bool started = zn_thread_start(&node->thread, ZN_STACK_LARGE, run, node);
     atomic_store(&node->threaded, started);
     return started ? 0 : ZMQNET_ESYSTEM;
 }

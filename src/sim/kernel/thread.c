@@ -10,8 +10,9 @@
 
 _Thread_local struct zn_thread_locals zn_this_thread;
 
-bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
+bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
 {
+    (void)stack;
     if (sim_inject(SIM_FAULT_NO_MEMORY, EAGAIN))
         return false;
     *thread = (pthread_t)sim_thread_start(run, arg);

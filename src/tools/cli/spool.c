@@ -153,7 +153,7 @@ void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings)
         fail(s, EBADF);
         return;
     }
-    s->has_thread = zn_thread_start(&s->thread, run, s);
+    s->has_thread = zn_thread_start(&s->thread, ZN_STACK_SMALL, run, s);
     if (!s->has_thread)
         fail(s, EAGAIN);
 }

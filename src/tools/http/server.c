@@ -295,7 +295,7 @@ static bool start(struct zmqnet_http *h)
     const struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, h->fd, NULL},
         {MHD_OPTION_CONNECTION_LIMIT, (intptr_t)capacity, NULL},
-        {MHD_OPTION_THREAD_STACK_SIZE, ZN_THREAD_STACK_BYTES, NULL},
+        {MHD_OPTION_THREAD_STACK_SIZE, ZN_STACK_LARGE, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, ZN_HTTP_HEAD_BYTES, NULL},
         {MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)refuse_many_arguments, NULL},
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)on_completed, h},

@@ -25,9 +25,24 @@ TEST(the_stack_is_large_where_the_default_is_that_of_musl)
 
     pthread_t thread;
     size_t bytes = 0;
-    assert_true(zn_thread_start(&thread, measure_stack, &bytes));
+    assert_true(zn_thread_start(&thread, ZN_STACK_LARGE, measure_stack, &bytes));
     zn_thread_join(thread);
     assert_true(bytes >= 8 << 20);
+}
+
+TEST(a_small_stack_is_small_where_the_default_is_that_of_glibc)
+{
+    pthread_attr_t large;
+    pthread_attr_init(&large);
+    pthread_attr_setstacksize(&large, 8 << 20);
+    assert_int_equal(pthread_setattr_default_np(&large), 0);
+    pthread_attr_destroy(&large);
+
+    pthread_t thread;
+    size_t bytes = 0;
+    assert_true(zn_thread_start(&thread, ZN_STACK_SMALL, measure_stack, &bytes));
+    zn_thread_join(thread);
+    assert_in_range(bytes, 1 << 20, 4 << 20);
 }
 
 /* As a time of day, the deadline would have passed long ago. */

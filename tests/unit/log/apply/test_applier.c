@@ -129,7 +129,7 @@ static void run_in_other_thread(void (*run)(void *), void *run_arg, void *arg)
     pthread_t thread;
     tell("[", 1);
     struct work work = {run, run_arg};
-    if (zn_thread_start(&thread, run_work, &work))
+    if (zn_thread_start(&thread, ZN_STACK_LARGE, run_work, &work))
         zn_thread_join(thread);
     tell("]", 1);
 }
