@@ -242,7 +242,12 @@ def test_the_socket_outlasts_a_move_to_another_port():
         address = f"127.0.0.1:{log.port['bravo']}"
         log.edit_peers(lambda file: file["replicas"][0].update(address=address))
         works(log.dir / "alpha", "reload")
-        status = works(log.dir / "alpha", "status", "--json")
+        # The status is degraded until the log has committed the new address.
+        status = wait_until(
+            lambda: (done := tool(log.dir / "alpha", "status", "--json")).code == 0 and done,
+            30,
+            "a healthy status",
+        )
         assert peers_in(status)["alpha"]["endpoint"] == f"tcp://{address}"
 
 
