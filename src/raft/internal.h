@@ -103,6 +103,7 @@ struct zn_raft_peer {
     /* The following fields are used while this replica leads. */
     struct zn_raft_progress progress;
     struct zn_raft_pending_read read;
+    bool must_answer; /* the peer is a witness, and has not answered since it connected again */
 };
 
 /* The known replicas: this replica, the members, and any others that have sent a message. Members

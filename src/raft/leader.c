@@ -11,6 +11,7 @@ void zn_raft_init_follower(struct zn_raft *r, int slot)
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     peer->contact_us = r->now_us;
     peer->read.id = 0;
+    peer->must_answer = false;
     /* nextIndex starts after the leader's last entry (3.5). A witness has no log to probe. */
     if (zn_raft_has(r->tracker.witnesses, slot))
         zn_raft_progress_reset(&peer->progress, ZN_RAFT_PROGRESS_REPLICATE, 1, r->now_us);
@@ -177,6 +178,7 @@ void zn_raft_recv_follower_response(struct zn_raft *r, int from, const struct zn
     } else {
         assert(m->type == ZN_RAFT_MSG_WITNESS_RESPONSE);
         round = m->witness_response.round;
+        peer->must_answer = false;
         zn_raft_progress_ack_entries(&peer->progress, m->witness_response.match_index, r->now_us);
     }
     peer->contact_us = r->now_us;

@@ -275,8 +275,10 @@ void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t member_id)
     r->tracker.peers[slot].disconnected = false;
     if (zn_raft_is_recovering(r))
         r->recovery.retry_us = now_us;
-    if (r->role == ZN_RAFT_ROLE_LEADER)
-        zn_raft_retransmit(r, slot);
+    if (r->role != ZN_RAFT_ROLE_LEADER)
+        return;
+    zn_raft_retransmit(r, slot);
+    r->tracker.peers[slot].must_answer = zn_raft_has(r->tracker.witnesses, slot);
 }
 
 void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t member_id)

@@ -8,7 +8,8 @@
  * helped to commit (3.6.3).
  *
  * While the responsive full members are a majority, the witness hears only of new configurations
- * and new leaders.
+ * and new leaders. A leader also repeats its last request to a witness that has connected again.
+ * That witness may have lost its configuration, and could then not know whom to ask in recovery.
  */
 #include "raft/internal.h"
 #include "raft/limits.h"
@@ -59,15 +60,17 @@ bool zn_raft_next_witness(struct zn_raft *r, int to, struct zn_raft_message *m)
     struct zn_raft_progress *p = &r->tracker.peers[to].progress;
     assert(zn_raft_has(r->tracker.witnesses, to));
     bool lacks_configuration = p->match_index < r->tracker.configuration_index;
-    if (!r->leader.needs_witness && !lacks_configuration)
+    bool must_advance = r->leader.needs_witness || lacks_configuration;
+    bool must_answer = r->tracker.peers[to].must_answer;
+    if (!must_advance && !must_answer)
         return false;
 
     uint64_t requested = p->next_index - 1;
     bool is_outstanding = requested > p->match_index;
     uint64_t index = requested;
-    if (!is_outstanding)
+    if (must_advance && !is_outstanding)
         index = zn_raft_max(requested, witnessable_index(r));
-    bool repeats = p->heartbeat_due && (r->leader.needs_witness || is_outstanding);
+    bool repeats = p->heartbeat_due && (r->leader.needs_witness || is_outstanding || must_answer);
     if (index == requested && !repeats)
         return false;
 

@@ -2,6 +2,7 @@
 """Two machines and a witness: either machine may fail, and appends go on."""
 
 import re
+import shutil
 
 import pytest
 
@@ -45,6 +46,24 @@ def test_either_machine_may_fail():
         assert lines == [f"without {first}", f"without {log.other(first)}"]
         assert log.applied("charlie") == []
         assert log.append("through the witness", via="charlie").code == 0
+
+
+def test_a_witness_returns_with_the_data_directory_from_before_it_joined():
+    """Such a witness knows no member, so it cannot end its recovery until the leader speaks."""
+    with Log() as log:
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        log.begin("charlie")
+        assert log.end("charlie") == 0
+        shutil.copytree(log.dir / "charlie", log.dir / "copy")
+        log.begin(*log.names)
+        log.wait_complete()
+        assert log.end("charlie") == 0
+        shutil.rmtree(log.dir / "charlie")
+        (log.dir / "copy").rename(log.dir / "charlie")
+        log.begin("charlie")
+        log.wait_complete()
+        log.kill("alpha")
+        wait_until(lambda: log.append("tea").code == 0, 30, "bravo and the witness commit")
 
 
 def test_a_backup_comes_from_one_machine():

@@ -205,7 +205,10 @@ static void restore(struct sim *s, int node, bool outage)
     sim_trace(s, "%s starts with a stale data directory", sim_names[node]);
     sim_restore(s, node);
     log_start(s, node);
-    s->betrayed = !sim_knows_members(s, node); /* it has nobody to ask */
+    /* Such a replica has nobody to ask. But the leader speaks to a witness that connects again. */
+    s->betrayed = !sim_knows_members(s, node) && !sim_has(s->witnesses, node);
+    if (sim_has(s->witnesses, node))
+        sim_notify_peers(s, node, SIM_CONNECTED);
     const struct zn_raft *r = s->nodes[node].raft;
     while (!s->failed && (r->recovery.nonce || !zn_raft_state_is_persisted(r)) &&
            s->now_us < until_us)
