@@ -20,7 +20,9 @@ void zn_blocker_report(struct zn_log *log, const struct zn_raft_event *event)
     snprintf(blocker->text, sizeof blocker->text, "%s", event->text + event->prefix_bytes);
     zn_make_printable(blocker->text); /* a path need not be UTF-8, but a status must be */
     blocker->is_fatal = event->is_fatal;
-    blocker->reported_us = log->handle.actor->now_us;
+    /* A fatal event never gets out of date, and may come before the log has its actor. */
+    if (!event->is_fatal)
+        blocker->reported_us = log->handle.actor->now_us;
 }
 
 void zn_blocker_describe(const struct zn_log *log, uint64_t now_us,
