@@ -58,6 +58,15 @@ static int set_mode(int dir)
     return 0;
 }
 
+bool zn_local_socket_is_missing(int dir, const char *path)
+{
+    struct stat file, opened, named;
+    if (zn_fs_lstat(dir, ZN_LOCAL_SOCKET_NAME, &file) == 0 || errno != ENOENT)
+        return false;
+    return zn_fs_fstat(dir, &opened) == 0 && zn_fs_lstat(AT_FDCWD, path, &named) == 0 &&
+           opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
 void zn_local_socket_remove(int dir)
 {
     struct stat file;

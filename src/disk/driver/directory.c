@@ -112,6 +112,7 @@ void zn_directory_attach(struct zn_directory *dir, struct zn_logstores *stores)
 static int write_checkpoint(struct zn_datadir *files, struct zn_wal_job *wal_job)
 {
     struct zn_checkpoint_job *job = (struct zn_checkpoint_job *)wal_job;
+    zn_datadir_keep_socket(files);
     files->mirror.is_unsure |= job->rewrites;
     if (zn_datadir_checkpoint(files, &job->checkpoint, &wal_job->fault) != 0)
         return wal_job->fault.code;

@@ -255,6 +255,12 @@ static void set_renewed_socket(struct zn_datadir *dir, int fd)
         zn_socket_close(previous);
 }
 
+void zn_datadir_keep_socket(struct zn_datadir *dir)
+{
+    if (dir->socket_fd >= 0 && zn_local_socket_is_missing(dir->fd, dir->real_path))
+        set_renewed_socket(dir, zn_local_socket_listen(dir->fd, dir->real_path));
+}
+
 void zn_datadir_close(struct zn_datadir *dir)
 {
     /* Under the lock, or the socket could be that of the next process. */

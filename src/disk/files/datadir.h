@@ -60,8 +60,7 @@ struct zn_datadir {
      * this flag. */
     atomic_bool was_removed;
     atomic_int socket_fd; /* the local socket at which the node listens, or -1 */
-    /* The local socket of the directory that has replaced a removed one, until the node takes it.
-     * Otherwise -1. */
+    /* The local socket that replaces a deleted one, until the node takes it. Otherwise -1. */
     atomic_int renewed_socket_fd;
     /* The number after the last segment to which this process has written, or 0. */
     atomic_ullong wal_end;
@@ -107,6 +106,9 @@ int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
  * the listening descriptor, which the caller closes, or -1. zn_datadir_close() removes the socket's
  * file. Returns 0 or an errno. */
 int zn_datadir_listen(struct zn_datadir *dir, int *fd);
+/* Creates the local socket again if its file is gone, for example because a cleanup job has deleted
+ * it. If that fails, the next call tries again. */
+void zn_datadir_keep_socket(struct zn_datadir *dir);
 void zn_datadir_close(struct zn_datadir *dir);
 /* Sets whether a child of fork() closes the descriptors, which is the default. One of the
  * descriptors holds the directory's lock. */

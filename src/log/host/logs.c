@@ -214,7 +214,7 @@ static void tick_backups(struct zn_logs *logs, uint64_t now_us)
     }
 }
 
-/* A data directory that was removed has lost its socket too. */
+/* Takes over the sockets that were created because their files had been deleted. */
 static void renew_local_sockets(struct zn_logs *logs)
 {
     for (int i = 0; i < logs->n; i++) {

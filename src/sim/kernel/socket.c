@@ -173,6 +173,13 @@ int zn_local_socket_listen(int dir, const char *path)
     return fd;
 }
 
+bool zn_local_socket_is_missing(int dir, const char *path)
+{
+    (void)dir;
+    (void)path;
+    return false;
+}
+
 void zn_local_socket_remove(int dir) { (void)dir; }
 
 /* The path is a slash and the name of the machine. */

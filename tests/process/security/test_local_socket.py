@@ -211,6 +211,17 @@ def test_a_stale_socket_is_reported_and_replaced():
         assert log.end("alpha") == 0 and not (data / SOCKET).exists()
 
 
+def test_a_deleted_socket_is_created_again():
+    with Log(1) as log:
+        data = log.dir / "alpha"
+        log.begin("alpha")
+        for _ in range(2):
+            (data / SOCKET).unlink()
+            wait_until((data / SOCKET).is_socket, 60, "the socket is back")
+            is_healthy(data)
+        assert log.end("alpha") == 0 and not (data / SOCKET).exists()
+
+
 def test_a_replica_runs_without_a_socket_and_keeps_a_file_of_that_name():
     with Log(1) as log:
         (log.dir / "alpha").mkdir(0o700)
