@@ -373,6 +373,9 @@ static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVE
         if (own != NULL && own->problem[0] != '\0' &&
             own->problem_code != ZMQNET_PROBLEM_QUERY_SUSPENDED)
             add(why, "the program at %s reports: %s", name, own->problem);
+        else if (own != NULL && own->executing_s != 0)
+            add(why, "writes wait for a transaction that has been running at %s for %u s", name,
+                (unsigned)own->executing_s);
     }
 }
 

@@ -151,6 +151,8 @@ def test_the_health_report_shows_that_writes_wait_for_a_slow_transaction():
             mesh.reports("not_serving", "", "one transaction at a time")
             mesh.reports("stuck", leader, "until its caller's timeout")
             assert mesh.health()["verdict"] == "unavailable"
+            waited = mesh.zmqnet("wait", "--log", "-t", "1s")
+            assert waited.code == 3 and "writes wait for a transaction" in waited.err, waited
         mesh.kill(leader)
 
 
