@@ -266,7 +266,7 @@ def test_every_type_has_a_column_and_its_exact_json(caplog):
     assert rows("backup", "SELECT id, call, state, due FROM _work WHERE kind = 'timer'") == [
         ("timer:é", "fill", "pending", "2030-01-01 10:00:00")
     ]
-    for name in CELLS.keys() - {"clock", "lines", "tag", "nan"}:
+    for name in CELLS.keys() - {"lines", "tag", "nan"}:
         query = f"SELECT count(*) FROM cells WHERE {name} IS ?"
         assert rows("backup", query, CELLS[name][1]) == [(1,)], name
 
@@ -355,6 +355,9 @@ def test_errors_and_timeouts_become_exceptions():
             zmqnet.sql(ledger, endless, timeout=0.2)
         with pytest.raises(TypeError):
             zmqnet.sql(ledger, "SELECT ?", [1])
+        assert rows(ledger, "SELECT length(?)", "x" * 131069) == [(131069,)]
+        with pytest.raises(ValueError, match="at most 131071 bytes"):
+            zmqnet.sql(ledger, "SELECT ?", "x" * 131070)
         assert rows(ledger, "-- a comment\nSELECT ?, ?, ?", "--json", "1", -1) == [
             ("--json", "1", -1)
         ]

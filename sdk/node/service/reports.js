@@ -19,6 +19,9 @@ const STATUSES = new Map([
     ["security", STATUS.ESECURITY],
 ]);
 
+/* Linux limits each argument of a command to 128 KiB, including the final zero. */
+const VALUE_BYTES_MAX = (128 << 10) - 1;
+
 /* The result of routesTo() for each open service, by its client. These functions are not methods
  * of a service, because they would take their names from the service's own commands. */
 export const places = new WeakMap();
@@ -44,7 +47,13 @@ function jsonOf(value) {
     if (value === undefined) throw new TypeError("a value in SQL cannot be undefined. Use null");
     // The command would take the digits of a large number for an exact integer.
     const isLarge = Number.isInteger(value) && !Number.isSafeInteger(value);
-    return isLarge ? value.toExponential() : writeStored(value);
+    const text = isLarge ? value.toExponential() : writeStored(value);
+    if (Buffer.byteLength(text) > VALUE_BYTES_MAX)
+        throw new RangeError(
+            `a value in SQL may take at most ${VALUE_BYTES_MAX} bytes as JSON. For a longer one, ` +
+                "call exportData(), and query the file with SQLite",
+        );
+    return text;
 }
 
 /* ---- the command ---- */

@@ -38,6 +38,10 @@ STATUSES = {
 }
 
 
+# Linux limits each argument of a command to 128 KiB, including the final zero.
+VALUE_BYTES_MAX = (128 << 10) - 1
+
+
 def sql(
     source: Source, query: str, /, *values: object, timeout: float | None = None
 ) -> list[dict[str, typing.Any]]:
@@ -82,11 +86,20 @@ def json_of(value: object) -> str:
         value = {"$bytes": base64.b64encode(value).decode()}
     elif isinstance(value, datetime.datetime):
         value = {"$date": value.isoformat()}
+    elif isinstance(value, datetime.time):
+        moment = datetime.datetime.combine(datetime.date(2000, 1, 1), value)
+        value = str((moment - (value.utcoffset() or datetime.timedelta())).time())
     elif isinstance(value, (datetime.date, uuid.UUID)):
         value = str(value)
     elif not isinstance(value, (type(None), int, float, str)):
         raise TypeError(f"{show(value)} cannot be a value in SQL. Convert it to a str or a number")
-    return json.dumps(value, ensure_ascii=False)
+    text = json.dumps(value, ensure_ascii=False)
+    if len(text.encode(errors="replace")) > VALUE_BYTES_MAX:
+        raise ValueError(
+            f"a value in SQL may take at most {VALUE_BYTES_MAX} bytes as JSON. For a longer one, "
+            "call export(), and query the file with sqlite3"
+        )
+    return text
 
 
 def value_of(cell: Json) -> typing.Any:
