@@ -486,6 +486,37 @@ LOG(a_reply_is_not_read_after_the_next_callback)
     zmqnet_result_free(&retried);
 }
 
+/* The second copy is made from the first one, and the original is gone when the callback returns. */
+static int query_with_copy(const struct zmqnet_query *asked, const void **reply,
+                           size_t *reply_bytes, void *arg)
+{
+    (void)arg;
+    char *original = memcpy(malloc(asked->body_bytes), asked->body, asked->body_bytes);
+    EXPECT(zmqnet_raft_copy_reply(original, asked->body_bytes, reply, reply_bytes) == 0);
+    free(original);
+    return zmqnet_raft_copy_reply((const char *)*reply + 1, *reply_bytes - 1, reply, reply_bytes);
+}
+
+LOG(a_copied_reply_may_grow_and_shrink)
+{
+    static char body[ZMQNET_ENTRY_MAX];
+    static const size_t lengths[] = {10, 2, 65536, 65537, 3, sizeof body, sizeof body - 1, 1, 10};
+    for (size_t i = 0; i < sizeof body; i++)
+        body[i] = (char)state_at((long)i);
+    options.query = query_with_copy;
+    start();
+    for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
+        zmqnet_result *result;
+        OK(zmqnet_raft_query(alpha, NULL, body, lengths[i], LONG, &result));
+        assert_int_equal(result->reply_bytes, lengths[i] - 1);
+        assert_true(lengths[i] == 1 || memcmp(result->reply, body + 1, lengths[i] - 1) == 0);
+        zmqnet_result_free(&result);
+    }
+    const void *reply;
+    size_t reply_bytes;
+    assert_int_equal(zmqnet_raft_copy_reply("x", 1, &reply, &reply_bytes), ZMQNET_EREPLY);
+}
+
 LOG(a_reply_outlives_the_end_of_leadership)
 {
     options.digest = NULL;
