@@ -15,8 +15,8 @@
  * admits this user, and also the directory's group if that group may write to the directory. May
  * block. Returns the descriptor, or -1 with errno. */
 int zn_local_socket_listen(int dir, const char *path);
-/* Returns whether the directory has no file with the socket's name. Returns false if `path` no longer
- * leads to `dir`, because a new socket would be created in another directory. May block. */
+/* Returns whether the directory has no file with the socket's name. Returns false if `path` no
+ * longer leads to `dir`, because a new socket would be created in another directory. May block. */
 bool zn_local_socket_is_missing(int dir, const char *path);
 /* Removes the socket's file. May block. */
 void zn_local_socket_remove(int dir);
