@@ -191,8 +191,8 @@ static void maybe_finish(struct zn_raft *r)
 void zn_raft_recovery_ask_all(struct zn_raft *r)
 {
     uint64_t peers = r->tracker.members | r->recovery.seen;
-    /* A new witness may have recorded a leader's promise, but no configuration. An older leader
-     * sends an idle witness nothing, so the witness asks every replica that it knows. */
+    /* A new witness may have recorded a leader's promise, but no configuration. A leader of an
+     * older release sends an idle witness nothing, so the witness asks every replica it knows. */
     for (int slot = 1; r->tracker.members == 0 && slot < r->tracker.n; slot++)
         peers |= zn_raft_bit(slot);
     r->recovery.requests_due = peers & ~zn_raft_bit(ZN_RAFT_SELF);

@@ -9,7 +9,7 @@
  *
  * While the responsive full members are a majority, the witness hears only of new configurations
  * and new leaders. A leader also repeats its last request to a witness that has connected again.
- * That witness may have lost its configuration, and could then not know whom to ask in recovery.
+ * A witness that has lost its configuration would otherwise have nobody to ask in recovery.
  */
 #include "raft/internal.h"
 #include "raft/limits.h"

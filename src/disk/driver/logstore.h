@@ -303,9 +303,9 @@ void zn_logstore_attach(struct zn_logstore *store, struct zn_logstores *stores);
 void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork);
 /* Creates the local socket of the store's data directory, as zn_datadir_listen() does. Blocks. */
 int zn_logstore_listen(const struct zn_logstore *store, int *fd);
-/* If the data directory was removed and has been created again, returns the listening socket of the
- * new directory, and sets *old_fd to the socket that it replaces. The caller closes both. Otherwise
- * returns -1. Does not block. */
+/* If the local socket was deleted and has been created again, returns the new listening socket, and
+ * sets *old_fd to the socket that it replaces. The caller closes both. Otherwise returns -1. Does
+ * not block. */
 int zn_logstore_take_renewed_socket(const struct zn_logstore *store, int *old_fd);
 
 /* ---- creating and deleting a log while the loop runs ---- */

@@ -363,8 +363,9 @@ static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEX
         put_unready(r, log->members[i], why);
 }
 
-/* Any replica may report one, whatever its role. A suspended query must not block the deploy that
- * corrects the query. */
+/* Any replica may report a problem of its program, whatever its role. A slow transaction counts
+ * too, because all other writes wait for it. A suspended query does not count, because it must not
+ * block the deploy that corrects the query. */
 static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
 {
     for (size_t i = 0; why[0] == '\0' && i < r->survey->n; i++) {

@@ -151,8 +151,14 @@ def test_the_health_report_shows_that_writes_wait_for_a_slow_transaction():
             mesh.reports("not_serving", "", "one transaction at a time")
             mesh.reports("stuck", leader, "until its caller's timeout")
             assert mesh.health()["verdict"] == "unavailable"
-            waited = mesh.zmqnet("wait", "--log", "-t", "1s")
-            assert waited.code == 3 and "writes wait for a transaction" in waited.err, waited
+
+            def wait_names_the_transaction():
+                """On a busy machine, the replicas may answer too late for the last poll."""
+                waited = mesh.zmqnet("wait", "--log", "-t", "1s")
+                assert waited.code != 0, waited
+                return waited.code == 3 and "writes wait for a transaction" in waited.err
+
+            wait_until(wait_names_the_transaction, 30, "`wait --log` names the transaction")
         mesh.kill(leader)
 
 

@@ -205,7 +205,8 @@ static void restore(struct sim *s, int node, bool outage)
     sim_trace(s, "%s starts with a stale data directory", sim_names[node]);
     sim_restore(s, node);
     log_start(s, node);
-    /* Such a replica has nobody to ask. But the leader speaks to a witness that connects again. */
+    /* A replica that knows no members has nobody to ask. A witness is the exception, because the
+     * leader repeats its last request when the witness connects again. */
     s->betrayed = !sim_knows_members(s, node) && !sim_has(s->witnesses, node);
     if (sim_has(s->witnesses, node))
         sim_notify_peers(s, node, SIM_CONNECTED);

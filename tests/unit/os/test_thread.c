@@ -15,34 +15,29 @@ static void *measure_stack(void *bytes)
     return NULL;
 }
 
-TEST(the_stack_is_large_where_the_default_is_that_of_musl)
+static size_t size_of_stack(enum zn_stack stack, size_t default_bytes)
 {
-    pthread_attr_t small;
-    pthread_attr_init(&small);
-    pthread_attr_setstacksize(&small, 128 << 10);
-    assert_int_equal(pthread_setattr_default_np(&small), 0);
-    pthread_attr_destroy(&small);
+    pthread_attr_t defaults;
+    pthread_attr_init(&defaults);
+    pthread_attr_setstacksize(&defaults, default_bytes);
+    assert_int_equal(pthread_setattr_default_np(&defaults), 0);
+    pthread_attr_destroy(&defaults);
 
     pthread_t thread;
     size_t bytes = 0;
-    assert_true(zn_thread_start(&thread, ZN_STACK_LARGE, measure_stack, &bytes));
+    assert_true(zn_thread_start(&thread, stack, measure_stack, &bytes));
     zn_thread_join(thread);
-    assert_true(bytes >= 8 << 20);
+    return bytes;
+}
+
+TEST(the_stack_is_large_where_the_default_is_that_of_musl)
+{
+    assert_true(size_of_stack(ZN_STACK_LARGE, 128 << 10) >= 8 << 20);
 }
 
 TEST(a_small_stack_is_small_where_the_default_is_that_of_glibc)
 {
-    pthread_attr_t large;
-    pthread_attr_init(&large);
-    pthread_attr_setstacksize(&large, 8 << 20);
-    assert_int_equal(pthread_setattr_default_np(&large), 0);
-    pthread_attr_destroy(&large);
-
-    pthread_t thread;
-    size_t bytes = 0;
-    assert_true(zn_thread_start(&thread, ZN_STACK_SMALL, measure_stack, &bytes));
-    zn_thread_join(thread);
-    assert_in_range(bytes, 1 << 20, 4 << 20);
+    assert_in_range(size_of_stack(ZN_STACK_SMALL, 8 << 20), 1 << 20, 4 << 20);
 }
 
 /* As a time of day, the deadline would have passed long ago. */

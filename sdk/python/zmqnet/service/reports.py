@@ -37,7 +37,6 @@ STATUSES = {
     "security": lib.ESECURITY,
 }
 
-
 # Linux limits each argument of a command to 128 KiB, including the final zero.
 VALUE_BYTES_MAX = (128 << 10) - 1
 
@@ -52,6 +51,7 @@ def sql(
     source   An open service, or the path of a backup.
     values   One value for each ? in the query. Times, decimals and bytes are converted as they are
              in the columns. Other users of the machine can see the values in the process list.
+             A value that takes 128 KiB or more as JSON raises ValueError.
     timeout  Seconds for the copy and the query. By default there is no limit.
 
     A row maps the name of each column to None, an int, a float, a str or bytes. The copy includes
