@@ -10,6 +10,7 @@ import pytest
 from support import build, env, kv, proc, wire
 from support.mesh import Mesh
 from support.shards import ShardedMesh
+from support.shards import ShardedMesh
 from support.wait import holds_for, wait_until
 
 MIB = 1 << 20
@@ -160,6 +161,27 @@ def test_the_health_report_shows_that_writes_wait_for_a_slow_transaction():
 
             wait_until(wait_names_the_transaction, 30, "`wait --log` names the transaction")
         mesh.kill(leader)
+
+
+@pytest.mark.limit(120)
+def test_the_health_report_shows_a_slow_transaction_in_one_shard():
+    with ShardedMesh(shards=4) as mesh:
+        kv.use_transactions(mesh)
+        kv.start(mesh, *mesh.names)
+        mesh.settle()
+        mesh.spawn_zmqnet(
+            "send", "--ordered", "--log-name", mesh.shard_name(1), "-t", "100s", "sleep 1000000"
+        )
+
+        def verdict_if_stuck():
+            health = mesh.health()
+            is_stuck = any(problem["code"] == "stuck" for problem in health["problems"])
+            return is_stuck and health["verdict"]
+
+        # The other shards still accept writes.
+        wait_until(lambda: verdict_if_stuck() == "degraded", 30, "the report has the transaction")
+        for name in mesh.names:
+            mesh.kill(name)
 
 
 @pytest.mark.limit(120)

@@ -84,7 +84,8 @@ void zn_shard_map_update(struct zn_shard *shard)
     bool leads = runs && raft->leader_id != 0 && raft->leader_id == raft->member_id;
     bool is_serving = runs && zn_group_is_serving(handle->group);
     bool has_fault = is_impaired(shard, &summary);
-    bool has_warning = status->recovering || status->lagging[0] != '\0' || status->time_ahead_s > 0;
+    bool has_warning = status->recovering || status->lagging[0] != '\0' ||
+                       status->time_ahead_s > 0 || status->executing_s > 0;
     put(shard, ZN_SHARDS_STORED, summary.group_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
