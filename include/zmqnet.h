@@ -259,6 +259,16 @@ enum zmqnet_right {
 #undef ZMQNET_RIGHT_ENUM
 };
 
+/* On whose behalf an append or a query is made. The authority travels beside the body, so a body
+ * that a gateway forwards for its users can never gain another authority. Only a log that uses the
+ * service core (zmqnet_service.h) accepts an authority other than ORDINARY. */
+enum zmqnet_authority {
+    ZMQNET_AUTHORITY_ORDINARY = 0, /* any caller, whatever further rights its key grants */
+    ZMQNET_AUTHORITY_TASK = 1,     /* a task of the service. A client needs the right OPERATE */
+    ZMQNET_AUTHORITY_OPERATOR = 2, /* a tool. A client needs the right OPERATE */
+    ZMQNET_AUTHORITY_TIMER = 3,    /* a timer of the service. Only the library makes such calls */
+};
+
 /* Get the name of a right.
  * Returns a static string, which is "?" for an unknown value.
  * Any thread. Does not block. */
@@ -1076,6 +1086,29 @@ struct zmqnet_raft_member {
     uint32_t clock_skew_s;
 };
 
+/* One function of a service that uses the service core, as one replica sees it. Never grows. */
+struct zmqnet_function_status {
+    const char *kind; /* "command", "query", "timer", "periodic" or "task" */
+    const char *name;
+
+    /* For a command, a query or a task: its runs at this replica since the replica started. The
+     * runs of a timer or a periodic command count under its command. */
+    uint64_t calls, refusals, failures;
+    uint64_t duration_us; /* of all these runs together */
+
+    /* For a timer, a periodic command or a task: the stored items, counted about once a second. */
+    uint64_t pending;   /* the items that wait for their next attempt */
+    uint64_t due;       /* the pending items whose time has come */
+    uint64_t running;   /* the items whose attempt has started */
+    uint64_t failing;   /* the pending or running items that have failed 5 times in a row */
+    uint64_t waiting;   /* the pending items that this release cannot read or run */
+    uint64_t suspended; /* the items that wait for an operator */
+    uint64_t late_us;   /* for how long the oldest pending item has been due */
+    /* For a task: the attempts at this replica that are still alive although their timeout has
+     * expired. Each of them keeps one slot of the task's concurrency. */
+    uint64_t overdue;
+};
+
 /* One replica's view of the shards of a log. If the log is not sharded, all numbers are 0 and all
  * strings are "". Never grows, because it lies inside struct zmqnet_raft_status. */
 struct zmqnet_raft_shards {
@@ -1246,6 +1279,12 @@ struct zmqnet_raft_status {
     /* How long `execute` has been running, if that is 2 s or more and it does not yet count as
      * stuck. Otherwise 0. All other writes of the log, or of the shard, wait meanwhile. */
     uint32_t executing_s;
+    /* The log uses the service core (zmqnet_service.h), so its time can be reset. Like `members`,
+     * the following fields are filled only in the result of zmqnet_status_get(). */
+    bool uses_core;
+    bool paused; /* this replica runs no timers and no tasks */
+    const struct zmqnet_function_status *functions;
+    size_t functions_n;
 };
 
 /* Get the i-th member from the status of a log.

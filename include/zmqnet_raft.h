@@ -113,6 +113,7 @@ struct zmqnet_request {
     /* The time that remains for an answer to reach the caller. If `execute` takes much longer, it
      * counts as stuck, and the replica steps down as leader. */
     uint32_t timeout_ms;
+    enum zmqnet_authority authority; /* always ORDINARY, unless the log uses the service core */
 };
 
 /* A query, as passed to the callback `query`. */
@@ -122,6 +123,7 @@ struct zmqnet_query {
     uint64_t token;   /* for zmqnet_raft_answer() */
     uint32_t version; /* the program version in effect */
     zmqnet_txn *txn;  /* reads a service's records; NULL for a hand-written state machine */
+    enum zmqnet_authority authority; /* as in struct zmqnet_request */
 };
 
 /* A snapshot, as described to `load` of a hand-written state machine. */
@@ -621,6 +623,10 @@ struct zmqnet_raft_call {
      * number for each call on a node. With 0, the query cannot be cancelled. Other kinds of call
      * ignore this field. */
     uint64_t cancel_id;
+    /* ORDINARY, TASK or OPERATOR. A blocking query is always ORDINARY. The call fails with
+     * ZMQNET_ESECURITY if the client's key lacks the right for this authority, and with
+     * ZMQNET_ENOLOG if the log does not use the service core. */
+    enum zmqnet_authority authority;
 };
 
 /* The result of an append or a query. Read only. */
@@ -948,9 +954,10 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, const c
 /* Transfer leadership to another replica, if one can take over. This is the leadership transfer of
  * the Raft dissertation, section 3.10. Call it first if your program stops the node before it calls
  * zmqnet_raft_close(), because zmqnet_stop() starts a transfer but does not wait for it.
- * Any thread, but not a callback. Blocks for at most half a second. If the program drives the node
- * itself, this function runs turns of the loop, so no other thread may drive the node during the
- * call. */
+ * Any thread, but not a callback. Blocks for at most half a second. If the log uses the service
+ * core, the function first waits for the running tasks, as zmqnet_service_close() does. If the
+ * program drives the node itself, this function runs turns of the loop, so no other thread may
+ * drive the node during the call. */
 ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
 
 /* Stop and close a log. The function transfers leadership, stops the log, releases its data

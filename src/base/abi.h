@@ -23,7 +23,7 @@
 #define ZN_CALLBACKS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_callbacks, arg)
 #define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
 #define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, backups)
-#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, cancel_id)
+#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, authority)
 #define ZN_SERVICE_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service_options, http_token)
 
 /* The text of the diagnostic for an invalid struct. It follows the name of the function. */

@@ -13,7 +13,10 @@
 struct zn_raft_command {
     /* The command's offset in its block of memory. The block has one reference count for all its
      * commands. */
-    uint32_t offset;
+    uint32_t offset : 30;
+    /* The enum zmqnet_authority of a request that waits to be executed. Its creator sets it. It is
+     * never stored, because the entry of a transaction contains only the effects. */
+    uint32_t authority : 2;
     uint32_t bytes;
     struct zmqnet_id id; /* the client and its sequence number (6.3); a retry has the same id */
     uint64_t since;      /* an index that was committed before the client first sent the command */

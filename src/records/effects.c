@@ -121,7 +121,8 @@ bool zn_effects_decode(const uint8_t *body, size_t bytes, struct zn_effects *eff
     if (bytes < FLAGS_BYTES)
         return false;
     *effects = (struct zn_effects){.flags = body[0], .writes = {body + FLAGS_BYTES, body + bytes}};
-    if (effects->flags > (ZN_EFFECTS_FIRST | ZN_EFFECTS_LAST))
+    const unsigned whole = ZN_EFFECTS_FIRST | ZN_EFFECTS_LAST;
+    if (effects->flags > whole && effects->flags != (whole | ZN_EFFECTS_RESETS_TIME))
         return effects->flags == ZN_EFFECTS_RETRY && bytes == FLAGS_BYTES;
     if ((effects->flags & ZN_EFFECTS_LAST) && !take_outcome(&effects->writes, &effects->outcome))
         return false;

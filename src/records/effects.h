@@ -24,6 +24,9 @@ enum zn_effects_flag {
      * expired. The entry has only this flag. It makes every replica look up that result for its own
      * caller. */
     ZN_EFFECTS_RETRY = 4,
+    /* The log's time becomes the time of this entry, even if that is earlier. The entry is a whole
+     * transaction. */
+    ZN_EFFECTS_RESETS_TIME = 8,
 };
 
 /* ---- writes ---- */

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/simulation.h"
@@ -29,6 +30,17 @@ static void note_read(const zmqnet_txn *txn, struct zn_bound lower, struct zn_bo
         zn_read_set_add(txn->reads, lower, upper);
 }
 
+static const struct zn_bound before_reserved = {ZN_RESERVED_PREFIX, ZN_RESERVED_PREFIX_BYTES,
+                                                ZN_BEFORE_KEY};
+static const struct zn_bound after_reserved = {ZN_RESERVED_PREFIX, ZN_RESERVED_PREFIX_BYTES,
+                                               ZN_AFTER_PREFIX};
+
+static bool is_hidden(const zmqnet_txn *txn, const void *key, size_t key_bytes)
+{
+    return txn->hides_reserved && key_bytes >= ZN_RESERVED_PREFIX_BYTES &&
+           memcmp(key, ZN_RESERVED_PREFIX, ZN_RESERVED_PREFIX_BYTES) == 0;
+}
+
 static struct zmqnet_record show(const struct zn_kv *record)
 {
     return (struct zmqnet_record){record->data, record->key_bytes, zn_kv_value(record),
@@ -38,6 +50,8 @@ static struct zmqnet_record show(const struct zn_kv *record)
 bool zmqnet_txn_get(zmqnet_txn *txn, const void *key, size_t key_bytes,
                     struct zmqnet_record *record)
 {
+    if (is_hidden(txn, key, key_bytes))
+        return false;
     note_read(txn, (struct zn_bound){key, key_bytes, ZN_BEFORE_KEY},
               (struct zn_bound){key, key_bytes, ZN_AFTER_KEY});
     const struct zn_kv *found = zn_tree_get(txn->tree, key, key_bytes);
@@ -91,6 +105,9 @@ bool zmqnet_txn_next(zmqnet_txn *txn, const struct zmqnet_key_range *range,
             zn_bound_max(lower, (struct zn_bound){record->key, record->key_bytes, ZN_AFTER_KEY});
     const struct zn_kv *found =
         range->reverse ? step_down(txn, lower, upper) : step_up(txn, lower, upper);
+    if (found && is_hidden(txn, found->data, found->key_bytes))
+        found = range->reverse ? step_down(txn, lower, before_reserved)
+                               : step_up(txn, after_reserved, upper);
     if (found)
         *record = show(found);
     return found != NULL;
@@ -101,15 +118,17 @@ uint64_t zmqnet_txn_count(zmqnet_txn *txn, const struct zmqnet_key_range *range)
     const struct zn_bound lower = lower_bound_of(range);
     const struct zn_bound upper = upper_bound_of(range);
     note_read(txn, lower, upper);
-    return zn_tree_summarize(txn->tree, lower, upper).n;
+    uint64_t n = zn_tree_summarize(txn->tree, lower, upper).n;
+    if (txn->hides_reserved && zn_bound_compare(upper, before_reserved) > 0)
+        n -= zn_tree_summarize(txn->tree, zn_bound_max(lower, before_reserved),
+                               zn_bound_min(upper, after_reserved))
+                 .n;
+    return n;
 }
 
 /* ---- failures ---- */
 
-static int fail(zmqnet_txn *txn, int error, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static int fail(zmqnet_txn *txn, int error, const char *format, ...)
+int zn_txn_fail(zmqnet_txn *txn, int error, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -119,16 +138,16 @@ static int fail(zmqnet_txn *txn, int error, const char *format, ...)
     return error;
 }
 
-static int fail_for_memory(zmqnet_txn *txn)
+int zn_txn_fail_for_memory(zmqnet_txn *txn)
 {
-    return fail(txn, ZMQNET_ENOMEM, "the leader ran out of memory during the transaction");
+    return zn_txn_fail(txn, ZMQNET_ENOMEM, "the leader ran out of memory during the transaction");
 }
 
 static int fail_for_space(zmqnet_txn *txn)
 {
     ZN_SOMETIMES(true, "a transaction is refused because the record store is full");
     uint64_t other_bytes = zn_quota_other_bytes(txn->share);
-    return fail(txn, ZMQNET_ENOSPACE,
+    return zn_txn_fail(txn, ZMQNET_ENOSPACE,
                 "the record store would grow from %" PRIu64 " to %" PRIu64
                 " bytes, but its limit is %" PRIu64
                 " bytes. Delete records, or raise the option `records_bytes_max` "
@@ -137,25 +156,36 @@ static int fail_for_space(zmqnet_txn *txn)
                 txn->share->quota->bytes_max);
 }
 
+uint64_t zn_txn_excess_bytes(const struct zmqnet_txn *txn)
+{
+    uint64_t bytes = zn_quota_other_bytes(txn->share) + txn->tree->bytes;
+    uint64_t bytes_max = txn->share->quota->bytes_max;
+    return bytes > bytes_max ? bytes - bytes_max : 0;
+}
+
 /* ---- writing ---- */
 
-static int check_write(zmqnet_txn *txn, size_t key_bytes, size_t value_bytes)
+static int check_write(zmqnet_txn *txn, const void *key, size_t key_bytes, size_t value_bytes)
 {
     if (!txn->may_write)
         return ZMQNET_ESTATE;
     if (txn->error != 0)
         return txn->error;
+    if (is_hidden(txn, key, key_bytes))
+        return zn_txn_fail(txn, ZMQNET_EINVAL,
+                           "keys that begin with \"\\xffzmqnet\" are reserved for timers, tasks "
+                           "and idempotency keys. Use another key");
     if (key_bytes > ZMQNET_RECORD_KEY_MAX)
-        return fail(txn, ZMQNET_ETOOBIG,
+        return zn_txn_fail(txn, ZMQNET_ETOOBIG,
                     "a key is %zu bytes, but the limit is %u bytes. Use a shorter key", key_bytes,
                     ZMQNET_RECORD_KEY_MAX);
     if (value_bytes > ZMQNET_RECORD_VALUE_MAX)
-        return fail(
+        return zn_txn_fail(
             txn, ZMQNET_ETOOBIG,
             "a value is %zu bytes, but the limit is %u bytes. Split it into several records",
             value_bytes, ZMQNET_RECORD_VALUE_MAX);
     if (txn->writes.n + ZN_WRITE_HEADER_BYTES + key_bytes + value_bytes > ZMQNET_TXN_MAX)
-        return fail(txn, ZMQNET_ETOOBIG,
+        return zn_txn_fail(txn, ZMQNET_ETOOBIG,
                     "the transaction writes more than %u MiB. Split it into several transactions",
                     ZMQNET_TXN_MAX >> 20);
     return 0;
@@ -178,7 +208,7 @@ static int make_write(zmqnet_txn *txn, const struct zn_write *write)
     size_t writes_bytes = txn->writes.n;
     uint8_t *to = reserve_undo(txn) ? zn_bytes_add(&txn->writes, zn_write_bytes(write)) : NULL;
     if (!to)
-        return fail_for_memory(txn);
+        return zn_txn_fail_for_memory(txn);
     zn_write_encode(write, to);
 
     struct zn_kv *added = NULL;
@@ -197,19 +227,20 @@ static int make_write(zmqnet_txn *txn, const struct zn_write *write)
     }
     zn_kv_drop(&added);
     txn->writes.n = writes_bytes;
-    return is_done ? 0 : fail_for_memory(txn);
+    return is_done ? 0 : zn_txn_fail_for_memory(txn);
 }
 
 int zmqnet_txn_put(zmqnet_txn *txn, const void *key, size_t key_bytes, const void *value,
                    size_t value_bytes)
 {
-    int rc = check_write(txn, key_bytes, value_bytes);
+    int rc = check_write(txn, key, key_bytes, value_bytes);
     if (rc != 0)
         return rc;
     /* The size limit is judged at the end, because the transaction may yet delete something. This
      * check only keeps a runaway transaction from using up the leader's memory. */
     uint64_t bytes = txn->tree->bytes;
-    if (bytes > txn->begin_bytes && bytes - txn->begin_bytes > txn->share->quota->bytes_max)
+    if (bytes > txn->begin_bytes && bytes - txn->begin_bytes > txn->share->quota->bytes_max &&
+        !txn->ignores_limit)
         return fail_for_space(txn);
     return make_write(txn, &(struct zn_write){key, value, (uint32_t)value_bytes,
                                               (uint16_t)key_bytes, .is_delete = false});
@@ -217,7 +248,7 @@ int zmqnet_txn_put(zmqnet_txn *txn, const void *key, size_t key_bytes, const voi
 
 int zmqnet_txn_delete(zmqnet_txn *txn, const void *key, size_t key_bytes)
 {
-    int rc = check_write(txn, key_bytes, 0);
+    int rc = check_write(txn, key, key_bytes, 0);
     if (rc != 0)
         return rc;
     return make_write(
@@ -270,14 +301,14 @@ int zmqnet_txn_rollback(zmqnet_txn *txn, uint64_t savepoint)
     while (last_number(txn, n) > savepoint / 2)
         n--;
     if (last_number(txn, n) != savepoint / 2)
-        return fail(txn, ZMQNET_EINVAL,
+        return zn_txn_fail(txn, ZMQNET_EINVAL,
                     "the transaction rolled back to a savepoint that is no longer valid");
     if (n < txn->undo_n)
         txn->writes.n = txn->undo[n].writes_bytes;
     undo_to(txn, n);
     if (savepoint % 2 == 0)
         txn->error = 0;
-    return txn->is_damaged ? fail_for_memory(txn) : 0;
+    return txn->is_damaged ? zn_txn_fail_for_memory(txn) : 0;
 }
 
 bool zn_txn_undo_all(struct zmqnet_txn *txn)
@@ -307,6 +338,8 @@ void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share)
     txn->commits = false;
     txn->may_write = true;
     txn->commits_on_refusal = false;
+    txn->ignores_limit = false;
+    txn->resets_time = false;
     txn->writes_n = 0;
     txn->writes.n = 0;
     txn->begin_bytes = txn->tree->bytes;
@@ -317,7 +350,7 @@ void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share)
 /* Returns false if the transaction would grow the store beyond its limit. */
 static bool claim_space(zmqnet_txn *txn)
 {
-    if (txn->tree->bytes > txn->begin_bytes)
+    if (txn->tree->bytes > txn->begin_bytes && !txn->ignores_limit)
         return zn_quota_try_growth(txn->share, txn->tree->bytes);
     zn_quota_set_executed(txn->share, txn->tree->bytes);
     return true;
@@ -342,9 +375,9 @@ struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply
     if (code > 0 && !wants_commit) /* the program has refused, perhaps because a write has failed */
         txn->error = 0;
     if (txn->error == 0 && code < 0 && reply_bytes == 0)
-        fail(txn, ZMQNET_EABORTED, "`execute` returned the error %d", code);
+        zn_txn_fail(txn, ZMQNET_EABORTED, "`execute` returned the error %d", code);
     if (txn->error == 0 && reply_bytes > ZMQNET_ENTRY_MAX)
-        fail(txn, ZMQNET_ETOOBIG,
+        zn_txn_fail(txn, ZMQNET_ETOOBIG,
              "the reply is %zu bytes, but the limit is %u bytes. Return less data from each call",
              reply_bytes, ZMQNET_ENTRY_MAX);
     if (txn->error == 0 && wants_commit && !claim_space(txn))
@@ -357,6 +390,10 @@ struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply
         .outcome = {code < 0 ? ZMQNET_EABORTED : code, reply, (uint32_t)reply_bytes},
     };
     txn->commits = wants_commit;
+    if (txn->commits && txn->resets_time) {
+        assert(txn->writes.n == 0 && txn->clock_us != 0);
+        effects.flags |= ZN_EFFECTS_RESETS_TIME;
+    }
     if (txn->commits && txn->writes.n > 0)
         effects.writes = (struct zn_reader){txn->writes.data, txn->writes.data + txn->writes.n};
     return effects;
@@ -369,6 +406,6 @@ struct zn_effects zn_txn_abort_for_memory(struct zmqnet_txn *txn)
     zn_bytes_free(&txn->writes);
     undo_to(txn, txn->first_undo);
     zn_quota_set_executed(txn->share, txn->begin_bytes);
-    fail_for_memory(txn);
+    zn_txn_fail_for_memory(txn);
     return effects_of_failure(txn);
 }

@@ -23,11 +23,22 @@
 #include "records/read_set.h"
 #include "zmqnet_txn.h"
 
+/* The keys that the service core uses in a service written in C. */
+#define ZN_RESERVED_PREFIX "\xffzmqnet"
+#define ZN_RESERVED_PREFIX_BYTES (sizeof ZN_RESERVED_PREFIX - 1)
+
+struct zn_core;
+
 /* The handle through which a callback reads and writes records. A struct in which only `tree` is
  * set is a valid read-only transaction. */
 struct zmqnet_txn {
     struct zn_tree *tree;
     struct zn_read_set *reads; /* collects the ranges that are read; may be NULL */
+    /* The service core, while it runs a call in this transaction. Otherwise NULL. */
+    struct zn_core *core;
+    /* Keys with ZN_RESERVED_PREFIX can be neither read nor written. */
+    bool hides_reserved;
+    uint64_t clock_us; /* the time to which `resets_time` sets the log, or 0 if it is unknown */
 
     /* The undo log of all transactions since the last zn_txn_undo_all(). */
     struct zn_undo *undo;
@@ -37,6 +48,8 @@ struct zmqnet_txn {
     /* The state of the current transaction. */
     bool may_write;
     bool commits_on_refusal;
+    bool ignores_limit; /* the transaction may grow the store beyond its size limit */
+    bool resets_time;   /* as ZN_EFFECTS_RESETS_TIME; the transaction must not write */
     /* The transaction has committed, and its writes stay in the tree for the rest of the round. */
     bool commits;
     /* The position in `undo` at which the writes of the current transaction start. */
@@ -53,6 +66,14 @@ struct zmqnet_txn {
 
 /* Begins a transaction that may write. */
 void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share);
+
+/* Fails the transaction as a failed write does, with an explanation for the caller. Returns
+ * `error`. */
+int zn_txn_fail(struct zmqnet_txn *txn, int error, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+int zn_txn_fail_for_memory(struct zmqnet_txn *txn);
+/* Returns by how much the store exceeds its size limit, with the writes so far. */
+uint64_t zn_txn_excess_bytes(const struct zmqnet_txn *txn);
 
 /* Ends the transaction, and decides its outcome from what the callback has returned. `code` is at
  * most ZMQNET_CODE_MAX. The returned effects are a whole transaction, without writes if it does not

@@ -17,6 +17,7 @@
  *   actor.c             log lines; which thread is running whose callbacks
  *
  * runner.h declares the hook with which a language binding runs the callbacks in its own thread.
+ * extension.h declares the hooks of the service core.
  *
  * Everything belongs to the loop, unless its comment says otherwise.
  */
@@ -25,6 +26,7 @@
 
 #include "base/heap.h"
 #include "base/limits.h"
+#include "log/actor/extension.h"
 #include "log/protocols/roster.h"
 #include "mesh/loop/module.h"
 #include "os/thread.h"
@@ -44,6 +46,7 @@ struct zn_actor {
     struct zn_roster *roster;
     const struct zn_logstore *store;
     const struct zn_worker *worker; /* runs the program's callbacks */
+    const struct zn_extension *extension; /* NULL unless the log uses the service core */
     /* Receives each event (events.h), and stops the owner if the event is fatal. */
     void (*report)(struct zn_actor *actor, const struct zn_raft_event *event);
     /* Routine log lines get the level DEBUG, because a thousand shards would all say the same. */
@@ -89,6 +92,22 @@ static inline uint64_t zn_actor_name_hash(const char *name)
 /* Returns the program that this replica runs, with the highest version that it supports. Any thread
  * may call it. */
 struct zn_program zn_actor_program(const struct zn_actor *actor);
+
+/* Calls the program's `query`, through the extension if there is one. */
+static inline int zn_actor_query(const struct zn_actor *actor, const struct zmqnet_query *query,
+                                 const void **reply, size_t *reply_bytes)
+{
+    if (actor->extension)
+        return actor->extension->query(query, reply, reply_bytes, actor->extension->arg);
+    return actor->options->query(query, reply, reply_bytes, actor->options->arg);
+}
+
+/* At the leader: returns whether a planned transfer of leadership may begin now. */
+static inline bool zn_actor_may_hand_over(const struct zn_actor *actor)
+{
+    const struct zn_extension *extension = actor->extension;
+    return !extension || extension->may_hand_over(actor->now_us, extension->arg);
+}
 
 /* Writes a log line of the node (docs/reference/events.md), with the actor's name in front. */
 void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,

@@ -89,6 +89,16 @@ void zn_schedule_turn(struct zn_actor *actor)
     zn_bitmap_put(&actor->runtime->schedule.due, slot_of(actor), true);
 }
 
+bool zn_schedule_is_alone(const struct zn_actor *actor)
+{
+    ZN_ACTORS_EACH(other, &actor->runtime->schedule)
+    {
+        if (other != actor)
+            return false;
+    }
+    return true;
+}
+
 void zn_schedule_signal(struct zn_actor *actor)
 {
     struct zn_schedule *schedule = &actor->runtime->schedule;

@@ -60,6 +60,9 @@ struct zn_actor *zn_schedule_next(const struct zn_schedule *schedule, int first_
     for (struct zn_actor *actor = zn_schedule_next(schedule, 0); actor;                            \
          actor = zn_schedule_next(schedule, (int)actor->timer.tag + 1))
 
+/* Returns whether the node runs no other log, and no shard. */
+bool zn_schedule_is_alone(const struct zn_actor *actor);
+
 /* In the loop: makes the actor due for a turn, and updates actor->now_us. */
 void zn_schedule_turn(struct zn_actor *actor);
 /* From any thread: makes the actor due for a turn, and wakes the loop. */

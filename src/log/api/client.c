@@ -316,6 +316,7 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
     uint64_t log_key = request.has_name ? zn_node_log_key(request.name) : ONLY_LOG_KEY;
     uint64_t shard_key = request.has_name ? zn_node_shard_key(request.name) : 0;
     struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
+    request.authority = options->authority;
     if (request.operation == ZN_LOG_APPEND) {
         hint = zn_node_log_hint(client, log_key);
         request.confirmed = zn_node_next_confirmed(client, shard_key);
@@ -483,10 +484,11 @@ static int send_in_batch(const struct submission *sub)
 }
 
 /* A retry has its id already, and a replica that asks itself sends no message. One message has to
- * hold the longest reply, and others before it. */
+ * hold the longest reply, and others before it. All appends of a batch are ordinary. */
 static bool may_batch(const struct submission *sub)
 {
     return sub->body_bytes <= ZN_BATCH_BYTES_MAX / 4 && sub->options.retry.since == 0 &&
+           sub->options.authority == ZMQNET_AUTHORITY_ORDINARY &&
            zmqnet_node_name(sub->client)[0] == '\0' &&
            zn_node_message_max(sub->client) >= 2 * ZMQNET_ENTRY_MAX;
 }

@@ -28,6 +28,8 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
         return ZMQNET_EINVAL;
     if (own.retry.id.origin != 0 && own.retry.id.origin != raft->calls->proposals.origin)
         return ZMQNET_EINVAL;
+    if (own.authority != ZMQNET_AUTHORITY_ORDINARY && !raft->actor->extension)
+        return ZMQNET_ENOLOG;
 
     struct zn_completion *completion = NULL;
     if (!done)
@@ -37,6 +39,7 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
     const struct zn_own_append append = {
         .body = body,
         .body_bytes = (uint32_t)body_bytes,
+        .authority = own.authority,
         .retry = own.retry,
         .timeout_us = own.timeout_ms * ZN_MS,
         .done = done ? done : zn_result_post,

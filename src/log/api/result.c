@@ -18,6 +18,10 @@ int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_
         return ZMQNET_EINVAL;
     if (own->key_bytes > 0 && !own->key)
         return ZMQNET_EINVAL;
+    if ((unsigned)own->authority > ZMQNET_AUTHORITY_OPERATOR)
+        return ZMQNET_EINVAL;
+    if (own->authority != ZMQNET_AUTHORITY_ORDINARY && own->known_hash != 0)
+        return ZMQNET_EINVAL;
     const struct zmqnet_retry_token *retry = &own->retry;
     bool is_empty = retry->id.origin == 0 && retry->id.seq == 0 && retry->since == 0;
     bool is_whole = retry->id.origin != 0 && retry->id.seq != 0 && retry->since != 0;

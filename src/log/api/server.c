@@ -107,6 +107,7 @@ static int propose(const struct incoming *in, struct zn_proposal *proposal)
     if (!proposal->command)
         return status_for_client(ZMQNET_ENOMEM);
     proposal->command->confirmed = in->request.confirmed;
+    proposal->command->authority = in->request.authority;
     int rc = zn_proposal_start_client(proposal);
     if (rc != 0)
         zn_raft_command_drop(&proposal->command);
@@ -190,6 +191,7 @@ static int append(const struct incoming *in)
 struct query {
     zmqnet_raft *raft;
     enum zn_log_operation operation;
+    enum zmqnet_authority authority;
     uint64_t token;
     size_t body_bytes;
     char body[];
@@ -230,10 +232,11 @@ static void call_query(const struct query *query)
         .token = query->token,
         .version = zn_group_applied(raft->group).version,
         .txn = zn_group_txn(raft->group),
+        .authority = query->authority,
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
-    int code = raft->actor->options->query(&shown, &reply, &reply_bytes, raft->actor->options->arg);
+    int code = zn_actor_query(raft->actor, &shown, &reply, &reply_bytes);
     if (code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY)
         zmqnet_raft_answer(raft, query->token, code, NULL, 0);
     else if (code != ZMQNET_LATER)
@@ -261,7 +264,8 @@ static int start_read(const struct incoming *in)
 {
     zmqnet_raft *raft = in->raft;
     const struct zn_log_request *request = &in->request;
-    if (request->operation == ZN_LOG_QUERY && !raft->actor->options->query)
+    bool is_for_core = request->authority == ZMQNET_AUTHORITY_OPERATOR;
+    if (request->operation == ZN_LOG_QUERY && !raft->actor->options->query && !is_for_core)
         return refuse(
             in, ZMQNET_ENOLOG,
             "the log does not accept queries, because its program does not define `query`");
@@ -271,7 +275,8 @@ static int start_read(const struct incoming *in)
     struct query *query = malloc(sizeof *query + request->body_bytes);
     if (!query)
         return ZMQNET_CODE_TRY_ANOTHER;
-    *query = (struct query){raft, request->operation, in->token, request->body_bytes};
+    *query = (struct query){raft, request->operation, request->authority, in->token,
+                            request->body_bytes};
     if (request->body_bytes > 0)
         memcpy(query->body, request->body, request->body_bytes);
 
@@ -369,6 +374,17 @@ static int serve(const struct incoming *in)
     }
 }
 
+/* The replica that forwards a client's call has already checked the client's right. */
+static bool may_claim_authority(const struct incoming *in)
+{
+    const struct zn_log_request *request = &in->request;
+    if (request->authority == ZMQNET_AUTHORITY_ORDINARY || !request->is_for_client)
+        return true;
+    if (request->authority == ZMQNET_AUTHORITY_TIMER)
+        return false;
+    return in->was_forwarded || zn_node_may_operate(in->raft->actor->node, in->token);
+}
+
 /* Whoever may append can read the state anyway, so only a log without clients guards its backup.
  * Only the replica that has seen a client's key knows its right. */
 static int authorize_and_serve(const struct incoming *in)
@@ -386,6 +402,10 @@ static int authorize_and_serve(const struct incoming *in)
     bool needs_right = request->operation == ZN_LOG_ACCEPT || is_guarded;
     if (needs_right && !zn_node_may_operate(in->raft->actor->node, in->token))
         return refuse(in, ZMQNET_ESECURITY, NULL);
+    if (!may_claim_authority(in))
+        return refuse(in, ZMQNET_ESECURITY, NULL);
+    if (request->authority != ZMQNET_AUTHORITY_ORDINARY && !in->raft->actor->extension)
+        return refuse(in, ZMQNET_ENOLOG, ZN_NO_EXTENSION_TEXT);
     return serve(in);
 }
 

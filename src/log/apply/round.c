@@ -45,6 +45,7 @@ void zn_round_clear(struct zn_round *round)
     while (round->entries_n > 0)
         zn_raft_command_drop(&round->entries[--round->entries_n]);
     round->entries_bytes = 0;
+    round->resets_time = false;
     atomic_store(&round->next_request, 0);
 }
 
@@ -62,7 +63,7 @@ void zn_round_shrink(struct zn_round *round)
 
 const struct zn_round_request *zn_round_take_request(struct zn_round *round)
 {
-    if (round->entries_bytes >= ZN_ROUND_BYTES)
+    if (round->entries_bytes >= ZN_ROUND_BYTES || round->resets_time)
         return NULL;
     uint32_t position = atomic_fetch_add(&round->next_request, 1);
     return position < round->requests_n ? &round->requests[position] : NULL;
@@ -91,6 +92,7 @@ static bool add_entry(struct zn_round *round, const struct zn_round_request *req
     zn_effects_encode(effects, entry->body);
     round->entries[round->entries_n++] = entry;
     round->entries_bytes += entry->bytes;
+    round->resets_time = effects->flags & ZN_EFFECTS_RESETS_TIME;
     return true;
 }
 
@@ -128,11 +130,19 @@ static struct zn_effects call_execute(struct zn_round *round, struct zn_state_ma
         .time_us = round->time_us,
         .version = machine->version,
         .timeout_ms = (uint32_t)(left_us / ZN_MS),
+        .authority = command->authority,
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
-    int code =
-        machine->options->execute(&shown, &round->txn, &reply, &reply_bytes, machine->options->arg);
+    const struct zmqnet_raft_options *options = machine->options;
+    const struct zn_extension *extension = machine->actor->extension;
+    int code;
+    if (extension)
+        code = extension->execute(&shown, &round->txn, &reply, &reply_bytes, extension->arg);
+    else if (shown.authority == ZMQNET_AUTHORITY_ORDINARY)
+        code = options->execute(&shown, &round->txn, &reply, &reply_bytes, options->arg);
+    else /* the replica that has accepted the request runs another release of the program */
+        code = zn_txn_fail(&round->txn, ZMQNET_EABORTED, ZN_NO_EXTENSION_TEXT);
     return zn_txn_end(&round->txn, code < 0 ? code : zn_application_code(code), reply,
                       reply ? reply_bytes : 0);
 }
@@ -149,6 +159,8 @@ int zn_round_execute(struct zn_round *round, struct zn_state_machine *machine,
                    : ZMQNET_ENOMEM;
     }
     round->txn.tree = &machine->records.now.published;
+    round->txn.hides_reserved = machine->records.view.hides_reserved;
+    round->txn.clock_us = round->clock_us;
     zn_txn_begin(&round->txn, &machine->records.share);
     if (round->txn.is_damaged)
         return ZMQNET_ENOMEM;

@@ -27,6 +27,7 @@ struct zn_round {
     uint64_t term;
     uint64_t last_index; /* the log's last index; the state has applied it */
     uint64_t time_us;    /* the time of the log, for all entries of the round */
+    uint64_t clock_us;   /* the clocks of the majority, which may be behind time_us; or 0 */
     uint64_t slice_us;   /* once the round has run this long, no further request begins */
     struct zn_round_request *requests;
     uint32_t requests_n, requests_max;
@@ -41,6 +42,9 @@ struct zn_round {
     struct zn_raft_command **entries; /* references; the owner may take them, and leave NULL */
     uint32_t entries_n, entries_max;
     uint64_t entries_bytes;
+    /* The last entry resets the log's time to clock_us. No request may follow it in this round,
+     * because that request would still see the old time. */
+    bool resets_time;
 };
 
 /* ---- in the loop ---- */

@@ -101,7 +101,8 @@ static int refuse_entry(struct zn_state_machine *machine, const char *why, size_
     return ZMQNET_EAPPLY;
 }
 
-/* The time of the log never decreases, even if a clock is set back or a new leader's is behind. */
+/* The time of the log does not decrease if a clock is set back, or if a new leader's clock is
+ * behind. Only a restore and ZN_EFFECTS_RESETS_TIME set it back. */
 static uint64_t time_at(const struct zn_state_machine *machine, const struct zn_raft_entry *entry)
 {
     uint64_t before_us = atomic_load_explicit(&machine->time_us, memory_order_relaxed);
@@ -251,6 +252,9 @@ static int apply_effects(struct zn_state_machine *machine, uint64_t index,
     int rc = zn_records_apply(&machine->records, &effects);
     if (rc != 0)
         return rc == ZMQNET_EPROTO ? refuse_malformed(machine) : rc;
+    ZN_SOMETIMES(effects.flags & ZN_EFFECTS_RESETS_TIME, "an entry resets the log's time");
+    if (effects.flags & ZN_EFFECTS_RESETS_TIME)
+        set_time(machine, 0); /* apply_entry() then raises it to the time of the entry */
     if (!(effects.flags & ZN_EFFECTS_LAST)) {
         *result = expired(command); /* only a faulty client can wait for a staged entry */
         return 0;

@@ -150,6 +150,7 @@ static struct zn_proposal *new_own(struct zn_calls *calls, const struct zn_own_a
         free(proposal);
         return NULL;
     }
+    command->authority = append->authority;
     *proposal = (struct zn_proposal){
         .calls = calls,
         .command = command,
@@ -293,6 +294,7 @@ static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal)
         request.operation = ZN_LOG_APPEND;
         request.since = command->since;
         request.confirmed = command->confirmed;
+        request.authority = command->authority;
         request.body = command->body;
         request.body_bytes = command->bytes;
     }

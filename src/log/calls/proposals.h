@@ -59,6 +59,7 @@ void zn_proposals_shrink(struct zn_proposals *proposals);
 struct zn_own_append {
     const void *body;
     uint32_t body_bytes;
+    enum zmqnet_authority authority;
     struct zmqnet_retry_token retry;
     uint64_t timeout_us;
     zmqnet_raft_done *done;

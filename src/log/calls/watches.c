@@ -611,7 +611,7 @@ static struct result call_query(struct zn_calls *calls, struct zn_watch *watch, 
     zn_read_set_clear(&watch->reads);
     if (txn)
         txn->reads = &watch->reads;
-    int code = options->query(&query, &reply, &reply_bytes, options->arg);
+    int code = zn_actor_query(calls->actor, &query, &reply, &reply_bytes);
     if (txn)
         txn->reads = NULL;
     if (txn && code != ZMQNET_LATER) /* a later answer may depend on anything */

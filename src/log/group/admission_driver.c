@@ -112,8 +112,10 @@ void zn_admission_driver_receive(struct zn_group *group, int from, const struct 
         .from = from,
         .deadline_us = zn_node_now_us(group->actor.node) + propose->budget_us,
     };
-    if (offer.command)
+    if (offer.command) {
         offer.command->confirmed = propose->confirmed;
+        offer.command->authority = propose->authority;
+    }
     if (offer.caller.owner == 0)
         offer.caller =
             zn_node_peer_caller(group->actor.node, group->roster.replicas[from].node_index);

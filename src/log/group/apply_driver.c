@@ -19,11 +19,16 @@ void zn_apply_driver_publish_leadership(struct zn_group *group)
 {
     if (!group->options.on_leadership)
         return;
+    atomic_store(&group->applier.leader_term, zn_apply_driver_leader_term(group));
+}
+
+uint64_t zn_apply_driver_leader_term(const struct zn_group *group)
+{
     const struct zn_raft_status raft = zn_group_raft_status(group);
     bool leads = raft.leader_id != 0 && raft.leader_id == raft.member_id;
     bool is_fit =
         zn_group_state_error(group) == 0 && !zn_divergence_is_replaying(&group->divergence);
-    atomic_store(&group->applier.leader_term, leads && is_fit ? raft.term : 0);
+    return leads && is_fit ? raft.term : 0;
 }
 
 /* ---- after a run ---- */

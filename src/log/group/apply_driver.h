@@ -29,5 +29,7 @@ void zn_apply_driver_snapshot_opened(struct zn_group *group,
 /* In a full turn, before zn_applier_turn(): tells the applier the term in which this replica
  * leads. */
 void zn_apply_driver_publish_leadership(struct zn_group *group);
+/* Returns the term in which this replica leads, or 0 if it does not lead, or should not. */
+uint64_t zn_apply_driver_leader_term(const struct zn_group *group);
 
 #endif

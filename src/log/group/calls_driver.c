@@ -23,6 +23,7 @@ static bool send_to_leader(struct zn_group *group, const struct zn_proposal *pro
         .propose.confirmed = command->confirmed,
         .propose.budget_us = budget_us,
         .propose.caller = proposal->charge.caller,
+        .propose.authority = command->authority,
         .propose.body = command->body,
         .propose.body_bytes = command->bytes,
     };

@@ -398,6 +398,27 @@ static void release_gates(struct zn_group *group)
         zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
 }
 
+/* Returns the time at which the extension needs another turn. */
+static uint64_t turn_extension(struct zn_group *group)
+{
+    const struct zn_extension *extension = group->actor.extension;
+    if (!extension)
+        return UINT64_MAX;
+    bool is_running = zn_group_is_running(group);
+    uint64_t clock_us = is_running ? zn_raft_time_us(group->raft) : 0;
+    uint64_t time_us = atomic_load(&group->applier.machine.time_us);
+    const struct zn_extension_facts facts = {
+        .now_us = group->actor.now_us,
+        .term = is_running ? zn_apply_driver_leader_term(group) : 0,
+        .applied_index = zn_group_applied_index(group),
+        .clock_us = clock_us,
+        .time_us = time_us > clock_us ? time_us : clock_us,
+        .keeps_state = is_running && zn_group_keeps_state(group),
+        .is_stopping = group->shutdown.is_announced || zn_group_is_stopped(group),
+    };
+    return extension->turn(&facts, extension->arg);
+}
+
 static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_more)
 {
     if (kind == ZN_TURN_FULL) {
@@ -417,8 +438,8 @@ static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_mo
     /* A commit in another group may let a command in that waits for room. */
     bool is_polled = group->room.is_waiting;
     group->room.is_waiting = false;
-    zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_turn_us(group),
-                         is_polled);
+    uint64_t next_us = zn_earlier(turn_extension(group), next_turn_us(group));
+    zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_us, is_polled);
 }
 
 void zn_group_stop(struct zn_group *group)

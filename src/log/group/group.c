@@ -112,6 +112,12 @@ void zn_group_request_snapshot(struct zn_group *group)
         zn_schedule_signal(&group->actor);
 }
 
+void zn_group_extend(struct zn_group *group, const struct zn_extension *extension)
+{
+    group->actor.extension = extension;
+    group->applier.machine.records.view.hides_reserved = true;
+}
+
 bool zn_group_transfer_leadership(struct zn_group *group)
 {
     if (!zn_group_is_running(group))

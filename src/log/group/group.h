@@ -285,6 +285,8 @@ void zn_group_request_snapshot(struct zn_group *group);
 /* Starts to transfer leadership to another member (Raft dissertation, 3.10). Returns whether a
  * transfer has begun. */
 bool zn_group_transfer_leadership(struct zn_group *group);
+/* Implements zn_log_extend(). */
+void zn_group_extend(struct zn_group *group, const struct zn_extension *extension);
 /* Accepts this unlisted replica, and no other, as the leader, until this replica is a member in a
  * committed configuration. */
 void zn_group_accept_leader(struct zn_group *group, const char *name);

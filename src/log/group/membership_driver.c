@@ -132,7 +132,7 @@ void zn_membership_driver_file_changed(struct zn_group *group)
     for (int slot = 0; slot < group->roster.n; slot++)
         remind_if_removed(group, slot);
     zn_bootstrap_follow_file(&group->bootstrap, &group->roster);
-    zn_membership_file_changed(&group->membership);
+    zn_membership_allow_transfer(&group->membership);
 }
 
 void zn_membership_driver_follow_raft(struct zn_group *group)
@@ -222,6 +222,7 @@ static void gather_facts(const struct zn_group *group, struct zn_membership_fact
     assert(group->raft);
     facts->roster = &group->roster;
     facts->now_us = group->actor.now_us;
+    facts->is_only_log = zn_schedule_is_alone(&group->actor);
     const struct zn_raft_status status = zn_group_raft_status(group);
     facts->last_index = status.last_index;
     /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
@@ -253,6 +254,12 @@ void zn_membership_driver_reconcile(struct zn_group *group)
     if (zn_upgrade_next_version(&group->roster) != 0)
         zn_divergence_hurry(&group->divergence);
     struct zn_membership_actions actions = zn_membership_step(&group->membership, &facts);
+    bool ends_leadership = actions.transfer_to != ZN_NO_SLOT || actions.removes_leader;
+    if (ends_leadership && !zn_actor_may_hand_over(&group->actor)) {
+        zn_membership_allow_transfer(&group->membership);
+        zn_raft_command_drop(&actions.configuration);
+        return;
+    }
     if (actions.transfer_to != ZN_NO_SLOT) {
         uint64_t member_id = group->roster.replicas[actions.transfer_to].member_id;
         (void)!zn_raft_transfer_leadership(group->raft, group->actor.now_us, member_id);

@@ -58,8 +58,8 @@ struct zn_round *zn_round_driver_begin(struct zn_group *group)
         return NULL;
     round->term = raft.term;
     round->last_index = raft.last_index;
-    round->time_us =
-        larger(zn_raft_time_us(group->raft), atomic_load(&group->applier.machine.time_us));
+    round->clock_us = zn_raft_time_us(group->raft);
+    round->time_us = larger(round->clock_us, atomic_load(&group->applier.machine.time_us));
     driver->state = ZN_ROUND_EXECUTING;
     zn_raft_set_unfinished_work(group->raft, true);
     driver->is_cut = false;
@@ -132,9 +132,11 @@ void zn_round_driver_append(struct zn_group *group)
     uint64_t room_bytes = zn_room_of_majority(group);
     for (; driver->appended_n < round->entries_n; driver->appended_n++) {
         struct zn_raft_command **entry = &round->entries[driver->appended_n];
+        bool is_reset = round->resets_time && driver->appended_n + 1 == round->entries_n;
+        uint64_t time_us = is_reset ? round->clock_us : round->time_us;
         /* Raft has no room until more is committed, or is transferring leadership. */
         if (!has_room(group, *entry) || !zn_room_admit(group, room_bytes, (*entry)->bytes) ||
-            zn_raft_propose_at(group->raft, *entry, round->time_us) != 0)
+            zn_raft_propose_at(group->raft, *entry, time_us) != 0)
             return;
         zn_throttle_appended(&group->admission_driver.throttle, group->actor.now_us);
         zn_raft_command_drop(entry);

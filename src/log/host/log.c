@@ -180,6 +180,13 @@ void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg)
     raft->log->runner = (struct zn_runner_hook){runner, arg};
 }
 
+void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension)
+{
+    assert(!zn_node_runs(raft->actor->node));
+    assert(raft->group && raft->actor->options->execute);
+    zn_group_extend(raft->group, extension);
+}
+
 void zn_log_set_event_arg(zmqnet_raft *raft, void *arg)
 {
     assert(!zn_node_runs(raft->actor->node));

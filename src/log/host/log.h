@@ -57,6 +57,9 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
 /* Gives the log and all of its shards a runner (log/actor/runner.h). Call it after
  * zmqnet_raft_open(), and before the node runs. `arg` must stay valid until the log is closed. */
 void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg);
+/* Extends a transactional log without shards. Call it before the node runs. The extension must stay
+ * valid until the log is closed. */
+void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension);
 /* Gives `on_event` another argument than the other callbacks. Call it before the node runs. */
 void zn_log_set_event_arg(zmqnet_raft *raft, void *arg);
 

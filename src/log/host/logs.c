@@ -322,6 +322,9 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
         } else {
             zn_group_describe_members(log->handle.group, status, peers, peers_n);
         }
+        const struct zn_extension *extension = log->handle.actor->extension;
+        if (extension)
+            extension->describe(status, extension->arg);
     }
     return n;
 }

@@ -4,7 +4,6 @@
 #include "base/units.h"
 #include "log/host/groups.h"
 #include "log/host/internal.h"
-#include "os/clock.h"
 #include "raft/limits.h"
 
 /* Of the half second that the caller may block, some is left for its thread to wake. */
@@ -14,12 +13,24 @@ struct zn_log_waiter {
     struct zn_task task; /* first */
     zmqnet_raft *handle;
     struct zn_log_waiter *next;
-    enum { FOR_TRANSFER, FOR_CLOSE } purpose;
-    uint64_t deadline_us; /* UINT64_MAX for FOR_CLOSE */
+    /* A transfer first waits FOR_PERMISSION from the log's extension, if there is one. */
+    enum { FOR_PERMISSION, FOR_TRANSFER, FOR_CLOSE } purpose;
+    uint64_t deadline_us; /* UINT64_MAX, except for FOR_TRANSFER */
     struct zn_latch latch;
 };
 
 /* ---- in the loop ---- */
+
+static void try_transfer(struct zn_log_waiter *waiter)
+{
+    zmqnet_raft *handle = waiter->handle;
+    if (!zn_handle_is_stopped(handle) && !zn_actor_may_hand_over(handle->actor))
+        return;
+    waiter->purpose = FOR_TRANSFER;
+    waiter->deadline_us = handle->actor->now_us + TRANSFER_TIMEOUT_US;
+    if (!zn_groups_transfer_leadership(handle))
+        waiter->deadline_us = 0;
+}
 
 static void start(struct zn_task *task)
 {
@@ -29,13 +40,13 @@ static void start(struct zn_task *task)
         zn_latch_open(&waiter->latch);
         return;
     }
+    zn_schedule_turn(handle->actor);
     if (waiter->purpose == FOR_CLOSE)
         zn_groups_close(handle->log);
-    else if (!zn_groups_transfer_leadership(handle))
-        waiter->deadline_us = 0;
+    else
+        try_transfer(waiter);
     waiter->next = handle->waiters;
     handle->waiters = waiter;
-    zn_schedule_turn(handle->actor);
 }
 
 /* Wakes the waiter's thread. The waiter is on that thread's stack, so it is invalid afterwards. */
@@ -81,6 +92,8 @@ void zn_waiters_turn(zmqnet_raft *handle)
             zn_waiters_release_all(handle);
             return;
         }
+        if ((*link)->purpose == FOR_PERMISSION)
+            try_transfer(*link);
         if ((*link)->purpose == FOR_TRANSFER && is_transfer_over(*link))
             release(link);
         else
@@ -112,10 +125,7 @@ void zmqnet_raft_transfer_leadership(zmqnet_raft *handle)
     if (!may_wait(handle->actor->node))
         return;
     struct zn_log_waiter waiter = {
-        .purpose = FOR_TRANSFER,
-        .deadline_us = zn_clock_us() + TRANSFER_TIMEOUT_US,
-        .latch = ZN_LATCH_INITIALIZER,
-    };
+        .purpose = FOR_PERMISSION, .deadline_us = UINT64_MAX, .latch = ZN_LATCH_INITIALIZER};
     wait_for(handle, &waiter);
 }
 

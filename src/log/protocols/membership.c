@@ -155,7 +155,8 @@ static uint64_t leader_priority(const struct zn_membership_facts *facts, int slo
     if (index >= 0)
         wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
     uint64_t tie_break = 0;
-    if (roster->log_name[0] != '\0') /* clients can compute this score, and so find the leader */
+    /* Clients can compute this score, and so find the leader. */
+    if (roster->log_name[0] != '\0' && !facts->is_only_log)
         tie_break = zn_placement_score(roster->log_name, roster->replicas[slot].name);
     return wish << 62 | tie_break >> 2;
 }
@@ -192,7 +193,7 @@ bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint
     return is_leader;
 }
 
-void zn_membership_file_changed(struct zn_membership *membership)
+void zn_membership_allow_transfer(struct zn_membership *membership)
 {
     membership->next_preference_us = 0;
 }
@@ -216,6 +217,8 @@ struct zn_membership_actions zn_membership_step(struct zn_membership *membership
 
     if (step.what == ZMQNET_CHANGE_BEGUN)
         actions.configuration = next_configuration(facts, &step, follows_file);
+    actions.removes_leader =
+        actions.configuration && step.slot == roster->self && step.role != ZMQNET_ROLE_MEMBER;
     if (actions.configuration && step.role == ZMQNET_ROLE_LEARNER)
         membership->learner_since_us[step.slot] = facts->now_us;
     if (step.what != ZMQNET_CHANGE_BEGUN && !facts->may_need_rollback)

@@ -18,7 +18,7 @@
  *      may come back, for example if a disk was not mounted, and by then the leader must know who
  *      else is up. Also, no healthy member is removed while all remaining members are impaired.
  *   4. In the state COMPLETE, or when the file drops the leader, leadership is transferred to the
- *      preferred member.
+ *      preferred member. A node's only log has no preference, unless the file sets `lead`.
  *
  * The following rules apply at every replica:
  *
@@ -64,6 +64,7 @@ struct zn_membership_facts {
     /* The program may still have to be rolled back, so no higher version is proposed (rule 6 of
      * upgrade.h). */
     bool may_need_rollback;
+    bool is_only_log; /* the node runs no other log or shard, so there is no load to spread */
     bool has_same_file[ZN_REPLICAS_MAX];
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
@@ -73,6 +74,7 @@ struct zn_membership_actions {
     /* The new configuration, or NULL for no change. The caller proposes it and drops the reference.
      * If Raft refuses it, the next step returns it again. */
     struct zn_raft_command *configuration;
+    bool removes_leader; /* that configuration takes the vote from this replica */
 };
 
 /* Returns whether to take a step now. Every replica calls it several times a second. */
@@ -82,8 +84,8 @@ struct zn_membership_actions zn_membership_step(struct zn_membership *membership
 /* At the leader: returns whether there is nothing to do until a peer or a peers file changes. */
 bool zn_membership_is_at_rest(const struct zn_membership_facts *facts);
 /* Allows an immediate transfer to the preferred leader. Call it after a new peers file is loaded,
- * because the file may prefer another leader. */
-void zn_membership_file_changed(struct zn_membership *membership);
+ * because the file may prefer another leader, and after a transfer was postponed. */
+void zn_membership_allow_transfer(struct zn_membership *membership);
 
 /* Returns whether rule 5 requires this replica to restart Raft. */
 bool zn_membership_is_restart_due(const struct zn_roster *roster,

@@ -80,7 +80,7 @@ static size_t fixed_bytes(enum zn_protocol_message_type type)
     switch (type) {
     case ZN_PROTOCOL_MSG_DISCOVER: return WORD_BYTES + REPORT_BYTES;
     case ZN_PROTOCOL_MSG_DISCOVER_RESPONSE: return 3 * WORD_BYTES + REPORT_BYTES;
-    case ZN_PROTOCOL_MSG_PROPOSE: return 9 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_PROPOSE: return 10 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_CHECKSUM: return 14 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
@@ -305,6 +305,7 @@ void zn_protocol_message_encode(uint8_t *at, const struct zn_protocol_message *m
         put(&at, m->propose.caller.key);
         put(&at, m->propose.confirmed.first);
         put(&at, m->propose.confirmed.last);
+        put(&at, m->propose.authority);
         memcpy(at, m->propose.body, m->propose.body_bytes);
         at += m->propose.body_bytes;
         break;
@@ -403,6 +404,10 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     propose->caller.key = get(in);
     propose->confirmed.first = get(in);
     propose->confirmed.last = get(in);
+    uint64_t authority = get(in);
+    if (authority > ZMQNET_AUTHORITY_TIMER)
+        return false;
+    propose->authority = (enum zmqnet_authority)authority;
     if (propose->since == 0 || propose->budget_us > ZMQNET_TIMEOUT_MAX_MS * ZN_MS)
         return false;
     /* An origin of 0 would make it a configuration, which only a leader may propose. */

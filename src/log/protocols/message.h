@@ -129,6 +129,7 @@ struct zn_propose {
     /* The caller's remaining time, minus the time that a refusal needs to reach the caller. */
     uint64_t budget_us;
     struct zn_caller caller;
+    enum zmqnet_authority authority;
     const void *body; /* the rest of the message */
     uint32_t body_bytes;
 };

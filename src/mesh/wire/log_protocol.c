@@ -161,7 +161,8 @@ enum {
     REQUEST_RESPONSE_MAX,
     REQUEST_LOG_ID,
     REQUEST_GENERATION,
-    REQUEST_FIELDS = REQUEST_GENERATION,
+    REQUEST_AUTHORITY,
+    REQUEST_FIELDS = REQUEST_AUTHORITY,
 };
 
 static_assert(REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX <= ZN_LOG_REQUEST_HEAD_BYTES,
@@ -213,6 +214,7 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_number(&out, REQUEST_RESPONSE_MAX, request->response_max);
     zn_proto_put_fixed64(&out, REQUEST_LOG_ID, request->log_id);
     zn_proto_put_number(&out, REQUEST_GENERATION, request->generation);
+    zn_proto_put_number(&out, REQUEST_AUTHORITY, request->authority);
     return (size_t)(out.at - to);
 }
 
@@ -246,6 +248,7 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_RESPONSE_MAX): r->response_max = take_at_most(in, UINT32_MAX); break;
     case FIXED64(REQUEST_LOG_ID): r->log_id = zn_proto_take_fixed64(in); break;
     case VARINT(REQUEST_GENERATION): r->generation = zn_proto_take_number(in); break;
+    case VARINT(REQUEST_AUTHORITY): r->authority = take_at_most(in, ZMQNET_AUTHORITY_TIMER); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }

@@ -50,6 +50,7 @@ struct zn_log_request {
     uint32_t leader_wait_ms;
     const void *body;
     size_t body_bytes;
+    enum zmqnet_authority authority;
     /* The caller's id, if it differs from the id of the message. A retry sets only `seq`, to the
      * seq of the first try. A replica that forwards the request sets both `origin` and `seq`. */
     struct zmqnet_id id;

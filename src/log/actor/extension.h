@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * How the service core (src/service) extends a transactional log without shards. The extension
+ * stands between the log and the program's `execute` and `query`, and takes part in each turn of
+ * the log. Extensions are not part of the public API.
+ */
+#ifndef ZN_LOG_ACTOR_EXTENSION_H
+#define ZN_LOG_ACTOR_EXTENSION_H
+
+#include "zmqnet_raft.h"
+
+#define ZN_NO_EXTENSION_TEXT                                                                       \
+    "the log does not use the service core, so it has no timers, no tasks, and no clock that can " \
+    "be reset"
+
+/* What the log knows at the end of a turn. */
+struct zn_extension_facts {
+    uint64_t now_us;
+    uint64_t term; /* the term in which this replica leads; 0: it does not lead, or should not */
+    uint64_t applied_index;
+    /* At the leader: the clocks of the majority, and the time that a transaction would get now.
+     * The log's time is later than the clocks only after the clocks have been set back. */
+    uint64_t clock_us, time_us;
+    bool keeps_state;
+    bool is_stopping; /* a clean stop is announced, or the log has stopped */
+};
+
+struct zn_extension {
+    /* These are called instead of the program's callbacks of the same names. */
+    int (*execute)(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg);
+    int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
+                 void *arg);
+
+    /* The remaining functions run in the loop, and must not block. */
+
+    /* Returns the time at which the extension needs its next turn, or UINT64_MAX. */
+    uint64_t (*turn)(const struct zn_extension_facts *facts, void *arg);
+    /* The leader asks before a planned transfer, and repeats the question several times a second
+     * until the answer is true. A transfer that a fault causes does not ask. */
+    bool (*may_hand_over)(uint64_t now_us, void *arg);
+    /* Adds to the log's status. What it points to must stay valid until the next call. */
+    void (*describe)(struct zmqnet_raft_status *status, void *arg);
+
+    void *arg;
+};
+
+#endif
