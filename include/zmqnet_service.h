@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Opens a replica and its log with one call, and reads the backups of a service.
+ * Opens a replica and its log with one call, gives a service timers, tasks and idempotency keys,
+ * and reads the backups of a service.
  *
  *     const struct zmqnet_raft_options log = {.program = "counter", .execute = execute};
  *     zmqnet_service_open(&service, &log, NULL, &diag);
@@ -20,6 +21,82 @@
 extern "C" {
 #endif
 
+/* ---- the service core: declaring functions -------------------------------------------------- */
+
+/* A service that uses the service core gets timers, periodic commands, tasks, idempotency keys,
+ * metrics for each function, and a clock that can be reset. docs/guides/timers-and-tasks-c.md is
+ * the guide. The core stores its records under the keys that begin with "\xffzmqnet", which the
+ * service can then neither see nor write.
+ *
+ * In such a service, these codes of `execute` have a meaning:
+ * INTERNAL    an ordinary caller has called an internal command
+ * KEY_REUSED  the call's idempotency key belongs to another call
+ * NOT_YET     only another release can run the call. A timer or a task then waits, without counting
+ *             a failure, and the outcome is not stored under an idempotency key
+ * ZMQNET_CODE_MAX counts as a failure, like a negative value, and not as a refusal. */
+#define ZMQNET_CODE_INTERNAL 403
+#define ZMQNET_CODE_KEY_REUSED 422
+#define ZMQNET_CODE_NOT_YET 501
+
+#define ZMQNET_FUNCTIONS_MAX 1024
+#define ZMQNET_TASK_ID_BYTES 37 /* a UUID, and a NUL */
+
+/* One attempt of a task. It is valid until the task's function returns. */
+typedef struct zmqnet_task {
+    /* The same in all attempts, and never that of another task. Give it to the receiver of the side
+     * effect, for example as an Idempotency-Key, so that the receiver can detect repeats. */
+    const char *id;
+    uint32_t attempt; /* 1, plus the number of attempts that have failed */
+    const void *body; /* from zmqnet_task_enqueue(), followed by a NUL */
+    size_t body_bytes;
+    /* For calls to the service. With ZMQNET_AUTHORITY_TASK, they may call internal commands. */
+    zmqnet_raft *raft;
+
+    /* A function that fails may set these. */
+    char error[256];   /* why, for the operator */
+    uint64_t retry_ms; /* the delay until the next attempt; 0 selects the back-off */
+    bool is_permanent; /* no retry can succeed, so the task is suspended at once */
+} zmqnet_task;
+
+enum zmqnet_function_kind { ZMQNET_FUNCTION_COMMAND, ZMQNET_FUNCTION_QUERY, ZMQNET_FUNCTION_TASK };
+
+/* A function of the service. Stored work refers to a function by its name, and waits if the
+ * leader's release lacks that name. A command or a query is only a name for a part of what
+ * `execute` or `query` does. Never grows. */
+struct zmqnet_function {
+    const char *name; /* 1 to 255 bytes of UTF-8, without spaces, quotes or backslashes */
+    enum zmqnet_function_kind kind;
+    /* The failures after which a timer for this command, or this task, is suspended; at most 1000.
+     * 0 selects 110, which last for about three days. */
+    uint32_t attempts;
+
+    /* ---- for a command ---- */
+
+    /* If not 0, the command is periodic: `execute` gets a request whose body is `name` at this
+     * interval, which is 10 ms to 10 years. A failed run does not end the schedule. */
+    uint64_t interval_ms;
+    bool is_internal; /* zmqnet_txn_enter() refuses ordinary callers */
+
+    /* ---- for a task ---- */
+
+    /* Runs an attempt at the leader, outside of any transaction, in a thread of the library. It may
+     * block, and `arg` is the log's. Returns 0 if the task is done, ZMQNET_CODE_NOT_YET, or any
+     * other value if the attempt has failed. A task runs at least once. */
+    int (*run)(zmqnet_task *task, void *arg);
+    uint32_t timeout_ms;  /* of each attempt, at most a day; 0 selects a minute */
+    uint32_t concurrency; /* the attempts that run at a time, at most 1000; 0 selects 10 */
+    double rate;          /* the attempts that may start per second; 0: no limit */
+};
+
+/* Never grows. */
+struct zmqnet_core_options {
+    const struct zmqnet_function *functions; /* copied; may be NULL if functions_n is 0 */
+    size_t functions_n;                      /* at most ZMQNET_FUNCTIONS_MAX */
+    bool paused; /* this replica runs no timers and no tasks. ZMQNET_PAUSED=1 also sets it */
+};
+
+/* ---- opening a service ---------------------------------------------------------------------- */
+
 /* Where a replica runs. A string that is NULL is taken from the environment variable in its
  * comment, if that variable is set and not empty. */
 struct zmqnet_service_options {
@@ -37,6 +114,10 @@ struct zmqnet_service_options {
     const struct zmqnet_options *node;
     const char *http;       /* ZMQNET_HTTP; see struct zmqnet_service */
     const char *http_token; /* ZMQNET_HTTP_TOKEN */
+    /* If not NULL, the service uses the service core. Its log must have `execute`, and must not be
+     * sharded. While the replica runs tasks, SIGTERM reaches the program a few milliseconds late,
+     * because the replica first stores that the tasks did not cause the end of the process. */
+    const struct zmqnet_core_options *core;
 };
 
 /* An open service. Read only. */
@@ -85,10 +166,79 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
 ZMQNET_API ZMQNET_CHECKED int zmqnet_service_run(zmqnet_service *service, struct zmqnet_diag *diag);
 
 /* Stop the service cleanly, close its log and its node, and set *service to NULL. Does nothing if
- * *service is NULL. Close the HTTP server afterwards.
+ * *service is NULL. Close the HTTP server afterwards. The replica first keeps serving for up to 5 s
+ * while its tasks finish. It then cancels the remaining tasks, and waits for their functions.
  * Any thread, but not a callback, and not during zmqnet_service_run(). Blocks like
  * zmqnet_raft_close(). */
 ZMQNET_API void zmqnet_service_close(zmqnet_service **service);
+
+/* ---- the service core: in `execute` --------------------------------------------------------- */
+
+/* The functions of this section may be called only by `execute`, with its transaction, and do not
+ * block. What they store exists only if the transaction commits. An error counts as a failed write
+ * (zmqnet_txn_put()), so `execute` need not check each result. Besides the errors of a write, these
+ * are ZMQNET_EINVAL for an undeclared function or an invalid key or time, and ZMQNET_ESTATE if the
+ * service does not use the core. */
+
+/* Never grows. */
+struct zmqnet_timer {
+    /* 1 to 1020 bytes. The timer replaces any timer with the same key. With NULL, the timer can be
+     * neither replaced nor cancelled. */
+    const void *key;
+    size_t key_bytes;
+    uint64_t delay_us; /* from request->time_us */
+    /* If not 0: the time at which to fire, instead of a delay, in microseconds since 1970. It must
+     * be before the year 2255. Unlike a delay, it stays as it is when the clock is reset. */
+    uint64_t time_us;
+    const char *command; /* the name of a declared command */
+    const void *body;    /* at most 256 KiB */
+    size_t body_bytes;
+};
+
+/* Set a timer. When the log's time has reached the timer's time, `execute` gets the timer's body,
+ * with ZMQNET_AUTHORITY_TIMER. That transaction also deletes the timer, so it commits exactly once.
+ * A failure is retried. A refusal ends the timer, unless the refused transaction had set another
+ * timer for the same command. Such a refusal counts as a failure.
+ * timer      the timer, which is copied.
+ * Returns 0 or an error. */
+ZMQNET_API int zmqnet_timer_set(zmqnet_txn *txn, const struct zmqnet_timer *timer);
+
+/* Delete the timer with this key. The timer never fires, even if it is already due.
+ * Returns whether there was such a timer. */
+ZMQNET_API bool zmqnet_timer_cancel(zmqnet_txn *txn, const void *key, size_t key_bytes);
+
+/* Store a task, which starts after the transaction has committed.
+ * task       the name of a declared task.
+ * body       body_bytes bytes, at most 256 KiB, which are copied. May be NULL if body_bytes is 0.
+ * id         receives the task's id. May be NULL.
+ * Returns 0 or an error. */
+ZMQNET_API int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void *body,
+                                   size_t body_bytes, char id[ZMQNET_TASK_ID_BYTES]);
+
+/* Give the call an idempotency key, before its first write. Only the first call with this key
+ * runs. The core stores its code and reply for 24 hours, unless it fails.
+ * request    the request of `execute`. Calls are the same if their bodies are equal.
+ * key        1 to 1020 bytes.
+ * Returns true if `execute` must return 0 at once. The caller then gets the outcome of the first
+ * call, or ZMQNET_CODE_KEY_REUSED if that was another call. */
+ZMQNET_API ZMQNET_CHECKED bool zmqnet_txn_is_repeat(zmqnet_txn *txn,
+                                                    const struct zmqnet_request *request,
+                                                    const void *key, size_t key_bytes);
+
+/* Say which declared command or query the call is, so that the call is counted under that name.
+ * `query` may call this function too. An undeclared name is ignored.
+ * Returns 0, or ZMQNET_CODE_INTERNAL, which the callback must then return. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter(zmqnet_txn *txn, const char *name);
+
+/* ---- the service core: in a task ------------------------------------------------------------ */
+
+/* Wait until the attempt is cancelled, or until timeout_ms has passed. With 0, the function only
+ * checks. An attempt is cancelled at its timeout, and when its replica stops leading. The task's
+ * function should then return soon, because it keeps its slot until then. Its result is ignored,
+ * and the task runs again.
+ * Returns whether the attempt is cancelled.
+ * Any thread, until the task's function returns. Blocks for at most timeout_ms. */
+ZMQNET_API bool zmqnet_task_wait(zmqnet_task *task, uint32_t timeout_ms);
 
 /* ---- reading a backup ----------------------------------------------------------------------- */
 

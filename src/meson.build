@@ -37,7 +37,8 @@ layer_table = [
   ['log/host',       ['log/group', 'log/backup'],                  [threads_dep]],
   ['log/api',        ['log/host'],                                 [threads_dep]],
   ['log/admin',      ['log/api'],                                  [threads_dep]],
-  ['service',        ['log/admin'],                                [jansson_dep, threads_dep]],
+  ['service/core',   ['records'],                                  [jansson_dep, sodium_dep]],
+  ['service',        ['log/admin', 'service/core'],                [jansson_dep, threads_dep]],
 ]
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 

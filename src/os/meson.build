@@ -14,6 +14,7 @@ sources = {
   'program.c': ['cold'],
   'resolver.c': ['cold'],
   'signals.c': ['cold'],
+  'sigterm.c': ['cold'],
   'socket.c': [],
   'thread.c': [],
   'volume.c': ['cold', 'portable'],

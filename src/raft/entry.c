@@ -50,7 +50,8 @@ __attribute__((noinline)) static struct zn_raft_command *place(struct zn_raft_bl
                                                                uint32_t bytes)
 {
     struct zn_raft_command *c = (void *)((uint8_t *)block + offset);
-    *c = (struct zn_raft_command){.offset = offset, .bytes = bytes, .id = id, .since = since};
+    *c = (struct zn_raft_command){
+        .offset = offset & 0x3fffffff, .bytes = bytes, .id = id, .since = since};
     if (body)
         memcpy(c->body, body, bytes);
     return c;

@@ -148,12 +148,12 @@ static int fail_for_space(zmqnet_txn *txn)
     ZN_SOMETIMES(true, "a transaction is refused because the record store is full");
     uint64_t other_bytes = zn_quota_other_bytes(txn->share);
     return zn_txn_fail(txn, ZMQNET_ENOSPACE,
-                "the record store would grow from %" PRIu64 " to %" PRIu64
-                " bytes, but its limit is %" PRIu64
-                " bytes. Delete records, or raise the option `records_bytes_max` "
-                "(`recordsBytesMax` in Node.js)",
-                other_bytes + txn->begin_bytes, other_bytes + txn->tree->bytes,
-                txn->share->quota->bytes_max);
+                       "the record store would grow from %" PRIu64 " to %" PRIu64
+                       " bytes, but its limit is %" PRIu64
+                       " bytes. Delete records, or raise the option `records_bytes_max` "
+                       "(`recordsBytesMax` in Node.js)",
+                       other_bytes + txn->begin_bytes, other_bytes + txn->tree->bytes,
+                       txn->share->quota->bytes_max);
 }
 
 uint64_t zn_txn_excess_bytes(const struct zmqnet_txn *txn)
@@ -177,17 +177,18 @@ static int check_write(zmqnet_txn *txn, const void *key, size_t key_bytes, size_
                            "and idempotency keys. Use another key");
     if (key_bytes > ZMQNET_RECORD_KEY_MAX)
         return zn_txn_fail(txn, ZMQNET_ETOOBIG,
-                    "a key is %zu bytes, but the limit is %u bytes. Use a shorter key", key_bytes,
-                    ZMQNET_RECORD_KEY_MAX);
+                           "a key is %zu bytes, but the limit is %u bytes. Use a shorter key",
+                           key_bytes, ZMQNET_RECORD_KEY_MAX);
     if (value_bytes > ZMQNET_RECORD_VALUE_MAX)
         return zn_txn_fail(
             txn, ZMQNET_ETOOBIG,
             "a value is %zu bytes, but the limit is %u bytes. Split it into several records",
             value_bytes, ZMQNET_RECORD_VALUE_MAX);
     if (txn->writes.n + ZN_WRITE_HEADER_BYTES + key_bytes + value_bytes > ZMQNET_TXN_MAX)
-        return zn_txn_fail(txn, ZMQNET_ETOOBIG,
-                    "the transaction writes more than %u MiB. Split it into several transactions",
-                    ZMQNET_TXN_MAX >> 20);
+        return zn_txn_fail(
+            txn, ZMQNET_ETOOBIG,
+            "the transaction writes more than %u MiB. Split it into several transactions",
+            ZMQNET_TXN_MAX >> 20);
     return 0;
 }
 
@@ -302,7 +303,7 @@ int zmqnet_txn_rollback(zmqnet_txn *txn, uint64_t savepoint)
         n--;
     if (last_number(txn, n) != savepoint / 2)
         return zn_txn_fail(txn, ZMQNET_EINVAL,
-                    "the transaction rolled back to a savepoint that is no longer valid");
+                           "the transaction rolled back to a savepoint that is no longer valid");
     if (n < txn->undo_n)
         txn->writes.n = txn->undo[n].writes_bytes;
     undo_to(txn, n);
@@ -377,9 +378,10 @@ struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply
     if (txn->error == 0 && code < 0 && reply_bytes == 0)
         zn_txn_fail(txn, ZMQNET_EABORTED, "`execute` returned the error %d", code);
     if (txn->error == 0 && reply_bytes > ZMQNET_ENTRY_MAX)
-        zn_txn_fail(txn, ZMQNET_ETOOBIG,
-             "the reply is %zu bytes, but the limit is %u bytes. Return less data from each call",
-             reply_bytes, ZMQNET_ENTRY_MAX);
+        zn_txn_fail(
+            txn, ZMQNET_ETOOBIG,
+            "the reply is %zu bytes, but the limit is %u bytes. Return less data from each call",
+            reply_bytes, ZMQNET_ENTRY_MAX);
     if (txn->error == 0 && wants_commit && !claim_space(txn))
         fail_for_space(txn);
     if (txn->error != 0)

@@ -3,6 +3,8 @@
 sources = {
   'backup.c': ['cold'],
   'directory.c': ['cold'],
+  'driver.c': [],
   'open.c': ['cold'],
+  'pool.c': ['cold'],
   'settings.c': ['cold'],
 }

@@ -12,6 +12,7 @@
 #include "os/fs.h"
 #include "os/poller.h"
 #include "os/program.h"
+#include "service/pool.h"
 #include "service/settings.h"
 #include "zmqnet_health.h"
 #include "zmqnet_service.h"
@@ -29,6 +30,7 @@ struct service {
     /* The directory of a sole replica, locked. Otherwise a second process would find the port
      * taken, and would write another port into the peers file of the running replica. */
     int solo_fd;
+    struct zn_task_pool *pool; /* NULL unless the service uses the core */
 
     /* The program's own callbacks, which this file intercepts. Each may be NULL. */
     void (*on_log_event)(const struct zmqnet_raft_event *event, void *arg);
@@ -226,7 +228,14 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
         rc = prepare_solo(service, diag);
     if (rc == 0)
         rc = open_node(service, node, data_dir, diag);
-    return rc != 0 ? rc : open_log(service, log, data_dir, diag);
+    if (rc == 0 && options.core)
+        rc = zn_task_pool_open(&service->pool, options.core, diag);
+    if (rc == 0)
+        rc = open_log(service, log, data_dir, diag);
+    if (rc == 0 && options.core)
+        rc = zn_task_pool_attach(service->pool, service->shown.raft,
+                                 options.core->paused || service->defaults.is_paused, diag);
+    return rc;
 }
 
 int zmqnet_service_open(zmqnet_service **opened, const struct zmqnet_raft_options *log,
@@ -339,11 +348,14 @@ void zmqnet_service_close(zmqnet_service **shown)
     if (!service)
         return;
     bool is_inherited = service->shown.node && zn_node_is_inherited(service->shown.node);
+    if (service->pool && !is_inherited)
+        zn_task_pool_stop(service->pool);
     zmqnet_raft_close(&service->shown.raft);
     zmqnet_close(&service->shown.node);
     *shown = NULL;
     if (is_inherited) /* as in zmqnet_close() */
         return;
+    zn_task_pool_close(&service->pool);
     zn_fs_close(&service->solo_fd);
     pthread_mutex_destroy(&service->lock);
     free(service);

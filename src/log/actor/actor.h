@@ -45,7 +45,7 @@ struct zn_actor {
     zmqnet_raft *handle; /* for src/log/host, which finds actors by their names */
     struct zn_roster *roster;
     const struct zn_logstore *store;
-    const struct zn_worker *worker; /* runs the program's callbacks */
+    const struct zn_worker *worker;       /* runs the program's callbacks */
     const struct zn_extension *extension; /* NULL unless the log uses the service core */
     /* Receives each event (events.h), and stops the owner if the event is fatal. */
     void (*report)(struct zn_actor *actor, const struct zn_raft_event *event);

@@ -596,7 +596,6 @@ struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_inde
 static struct result call_query(struct zn_calls *calls, struct zn_watch *watch, uint32_t version,
                                 zmqnet_txn *txn)
 {
-    const struct zmqnet_raft_options *options = calls->actor->options;
     watch->runs_n++;
     watch->version = version;
     const struct zmqnet_query query = {

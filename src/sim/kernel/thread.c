@@ -6,6 +6,7 @@
 
 #include "os/program.h"
 #include "os/signals.h"
+#include "os/sigterm.h"
 #include "sim/kernel/process.h"
 
 _Thread_local struct zn_thread_locals zn_this_thread;
@@ -66,6 +67,18 @@ void zn_cond_broadcast(pthread_cond_t *cond) { sim_wake(sim_this_process(), cond
 void zn_signals_get_mask(sigset_t *mask) { sigemptyset(mask); }
 
 void zn_signals_set_mask(const sigset_t *mask) { (void)mask; }
+
+/* os/sigterm.h. */
+
+void zn_sigterm_intercept(void) {}
+
+void zn_sigterm_restore(void) {}
+
+void zn_sigterm_hold(void) {}
+
+void zn_sigterm_release(void) {}
+
+bool zn_sigterm_is_pending(void) { return false; }
 
 /* os/program.h. A simulated process has no environment, and no standard error. */
 

@@ -1,0 +1,466 @@
+/* SPDX-License-Identifier: MIT */
+#include "service/core/core.h"
+
+#include <sodium.h>
+#include <stdio.h>
+
+#include "base/le64.h"
+#include "base/simulation.h"
+#include "service/core/requests.h"
+#include "service/core/steps.h"
+
+#define MALFORMED 400
+#define KEY_REUSED_TEXT "this key was used for another command or other arguments"
+#define CHAIN_TEXT "it has set its next timer, and has then refused: "
+
+int zn_core_open(struct zn_core *core, const struct zmqnet_function *functions, size_t functions_n,
+                 struct zmqnet_diag *diag)
+{
+    *core = (struct zn_core){0};
+    return zn_release_open(&core->release, functions, functions_n, diag);
+}
+
+void zn_core_close(struct zn_core *core)
+{
+    zn_release_close(&core->release);
+    zn_bytes_free(&core->scratch.bytes);
+    zn_bytes_free(&core->reply.bytes);
+}
+
+struct zn_store zn_core_store(struct zn_core *core, zmqnet_txn *txn)
+{
+    return (struct zn_store){txn, !core->release.is_of_package, &core->scratch};
+}
+
+/* ---- what the program calls ---- */
+
+/* Returns NULL unless the transaction belongs to a command of a service that uses the core. A
+ * failed write keeps a command from committing without the work that it has asked for. */
+static struct zn_core *writing_core(zmqnet_txn *txn)
+{
+    if (txn->may_write && !txn->core && txn->error == 0)
+        zn_txn_fail(txn, ZMQNET_ESTATE,
+                    "timers, tasks and idempotency keys need the service core. Set the option "
+                    "`core` of zmqnet_service_open()");
+    return txn->may_write && txn->error == 0 ? txn->core : NULL;
+}
+
+static int write_error(const zmqnet_txn *txn)
+{
+    return txn->may_write ? txn->error : ZMQNET_ESTATE;
+}
+
+/* A UUID of version 4. A counter would start again from its old value after a restore. */
+static void make_id(struct zn_core *core, char id[ZMQNET_TASK_ID_BYTES])
+{
+    unsigned char input[16], bits[crypto_shorthash_siphashx24_BYTES];
+    zn_le64_put(input, ++core->ids_n);
+    zn_le64_put(input + 8, core->call.work.now_us);
+    crypto_shorthash_siphashx24(bits, input, sizeof input, core->secret);
+    bits[6] = (bits[6] & 0x0f) | 0x40;
+    bits[8] = (bits[8] & 0x3f) | 0x80;
+    for (size_t i = 0; i < sizeof bits; i++) {
+        if (i == 4 || i == 6 || i == 8 || i == 10)
+            *id++ = '-';
+        *id++ = "0123456789abcdef"[bits[i] >> 4];
+        *id++ = "0123456789abcdef"[bits[i] & 0x0f];
+    }
+    *id = '\0';
+}
+
+static bool check_key(zmqnet_txn *txn, struct zn_slice key, const char *noun)
+{
+    if (key.n > 0 && key.n <= ZN_WORK_KEY_MAX)
+        return true;
+    zn_txn_fail(txn, ZMQNET_EINVAL, "%s has %zu bytes, but it must have 1 to %d bytes", noun, key.n,
+                ZN_WORK_KEY_MAX);
+    return false;
+}
+
+static struct zn_slice timer_id(char id[ZN_ITEM_ID_MAX], struct zn_slice key)
+{
+    char *end = stpcpy(id, ZN_TIMER_ID_PREFIX);
+    memcpy(end, key.at, key.n);
+    return (struct zn_slice){id, (size_t)(end - id) + key.n};
+}
+
+/* The item needs its id, kind, times and body. */
+static int add_item(struct zn_core *core, const char *name, struct zn_item *item)
+{
+    struct zn_core_call *call = &core->call;
+    zmqnet_txn *txn = call->work.store.txn;
+    const char *noun = zn_work_kind_noun(item->kind);
+    item->function = zn_slice_of(name ? name : "");
+    item->state = ZN_ITEM_PENDING;
+    const struct zn_function *function =
+        zn_release_find_runnable(&core->release, item->kind, item->function);
+    if (!function)
+        return zn_txn_fail(txn, ZMQNET_EINVAL, "a %s names \"%.80s\", which is not a declared %s",
+                           noun, item->function.at, item->kind == ZN_WORK_TASK ? noun : "command");
+    if (item->body.n > ZN_WORK_BODY_MAX)
+        return zn_txn_fail(txn, ZMQNET_ETOOBIG,
+                           "the %s %.80s has %zu bytes of arguments, but the limit is 256 KiB. "
+                           "Store the data in a table, and pass its key",
+                           noun, name, item->body.n);
+    if (item->due_us > ZN_WORK_TIME_MAX_US)
+        return zn_txn_fail(txn, ZMQNET_EINVAL, "the %s %.80s must be due before the year 2255",
+                           noun, name);
+    call->continues_chain |=
+        call->authority == ZMQNET_AUTHORITY_TIMER && function == call->function;
+    zn_work_begin(&call->work);
+    zn_work_add(&call->work, item);
+    zn_work_end(&call->work);
+    return txn->error;
+}
+
+int zmqnet_timer_set(zmqnet_txn *txn, const struct zmqnet_timer *timer)
+{
+    struct zn_core *core = writing_core(txn);
+    const struct zn_slice key = {timer->key, timer->key_bytes};
+    if (!core || (timer->key && !check_key(txn, key, "the key of a timer")))
+        return write_error(txn);
+    char id[ZN_ITEM_ID_MAX];
+    if (!timer->key)
+        make_id(core, id);
+    bool is_too_far = timer->delay_us > ZN_WORK_TIME_MAX_US;
+    struct zn_item item = {
+        .id = timer->key ? timer_id(id, key) : zn_slice_of(id),
+        .kind = ZN_WORK_TIMER,
+        .due_us = is_too_far ? UINT64_MAX : core->call.work.now_us + timer->delay_us,
+        .body = {timer->body, timer->body_bytes},
+    };
+    if (timer->time_us != 0)
+        item.due_us = item.planned_us = timer->time_us;
+    return add_item(core, timer->command, &item);
+}
+
+bool zmqnet_timer_cancel(zmqnet_txn *txn, const void *key, size_t key_bytes)
+{
+    struct zn_core *core = writing_core(txn);
+    const struct zn_slice given = {key, key_bytes};
+    char id[ZN_ITEM_ID_MAX];
+    struct zn_item item;
+    if (!core || !check_key(txn, given, "the key of a timer") ||
+        !zn_item_find(&core->call.work.store, timer_id(id, given), &item))
+        return false;
+    zn_item_delete(&core->call.work.store, &item);
+    return true;
+}
+
+int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void *body, size_t body_bytes,
+                        char id[ZMQNET_TASK_ID_BYTES])
+{
+    struct zn_core *core = writing_core(txn);
+    char unread[ZMQNET_TASK_ID_BYTES];
+    if (!id)
+        id = unread;
+    id[0] = '\0';
+    if (!core)
+        return write_error(txn);
+    make_id(core, id);
+    struct zn_item item = {
+        .id = zn_slice_of(id),
+        .kind = ZN_WORK_TASK,
+        .due_us = core->call.work.now_us,
+        .body = {body, body_bytes},
+    };
+    return add_item(core, task, &item);
+}
+
+int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
+{
+    struct zn_core *core = txn->core;
+    struct zn_function *function = core ? zn_release_find(&core->release, zn_slice_of(name)) : NULL;
+    if (!function || function->kind == ZMQNET_FUNCTION_TASK)
+        return 0;
+    if (core->call.authority != ZMQNET_AUTHORITY_TIMER)
+        core->call.function = function;
+    bool is_ordinary = core->call.authority == ZMQNET_AUTHORITY_ORDINARY;
+    return function->is_internal && is_ordinary ? ZMQNET_CODE_INTERNAL : 0;
+}
+
+bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
+                       bool is_final)
+{
+    struct zn_core *core = writing_core(txn);
+    if (!core || !check_key(txn, key, "an idempotency key"))
+        return true;
+    struct zn_core_call *call = &core->call;
+    if (call->authority == ZMQNET_AUTHORITY_TIMER)
+        return false; /* a timer commits only once anyway */
+    if (spelling.n > 0 || call->fingerprints.n == 0)
+        zn_fingerprints_add(&call->fingerprints, spelling);
+    bool is_known =
+        zn_keys_find(&call->work.store, key, &call->first) &&
+        !zn_keys_has_expired(&core->release.limits, call->first.time_us, call->work.now_us);
+    if (is_known && zn_fingerprints_match(&call->fingerprints, &call->first.fingerprints)) {
+        ZN_SOMETIMES(true, "a call gets the outcome of its idempotency key");
+        call->key_state = ZN_KEY_REPEAT;
+    } else if (is_known && is_final) {
+        call->first.code = ZMQNET_CODE_KEY_REUSED;
+        call->first.reply = zn_slice_of(KEY_REUSED_TEXT);
+        call->key_state = ZN_KEY_REPEAT;
+    } else if (is_final) {
+        memcpy(core->key, key.at, key.n);
+        call->key_bytes = key.n;
+        call->key_state = ZN_KEY_NEW;
+    }
+    return call->key_state == ZN_KEY_REPEAT;
+}
+
+bool zmqnet_txn_is_repeat(zmqnet_txn *txn, const struct zmqnet_request *request, const void *key,
+                          size_t key_bytes)
+{
+    return zn_core_is_repeat(txn, (struct zn_slice){key, key_bytes},
+                             (struct zn_slice){request->body, request->body_bytes}, true);
+}
+
+int zn_core_request(zmqnet_txn *txn, struct zn_slice request, struct zn_slice *reply)
+{
+    struct zn_core *core = txn->core;
+    int code = zn_request_answer(&core->call.work, request, true, &core->reply);
+    *reply = zn_writer_slice(&core->reply);
+    return code == ZN_REQUEST_UNKNOWN ? MALFORMED : code;
+}
+
+/* ---- calls ---- */
+
+struct result {
+    int code;
+    struct zn_slice reply;
+};
+
+static void begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_authority authority,
+                       uint64_t now_us, uint64_t term)
+{
+    core->call = (struct zn_core_call){
+        .authority = authority,
+        .savepoint = zmqnet_txn_savepoint(txn),
+        .work.store = zn_core_store(core, txn),
+        .work.release = &core->release,
+        .work.notes = &core->notes,
+        .work.now_us = now_us,
+        .work.term = term,
+        .work.first_due_us = UINT64_MAX,
+    };
+    txn->core = core;
+}
+
+static uint64_t read_clock_us(const struct zn_core *core)
+{
+    return core->clock_us ? core->clock_us() : 0;
+}
+
+static void count(const struct zn_core *core, int code, uint64_t since_us)
+{
+    if (core->call.function)
+        zn_function_count(core->call.function, code, read_clock_us(core) - since_us);
+}
+
+static bool is_refusal(int code)
+{
+    return code > 0 && !zn_code_is_failure(code) && code != ZMQNET_CODE_NOT_YET;
+}
+
+/* Undoes the program's writes. Its reply may point into them, so the reply is copied first. */
+static void roll_back(struct zn_core *core, struct result *result)
+{
+    zmqnet_txn *txn = core->call.work.store.txn;
+    zn_writer_reset(&core->reply);
+    zn_writer_add(&core->reply, result->reply);
+    result->reply = zn_writer_slice(&core->reply);
+    if (zmqnet_txn_rollback(txn, core->call.savepoint) == 0 && core->reply.has_failed)
+        zn_txn_fail_for_memory(txn);
+}
+
+/* A failure is not stored, so that a retry runs the command again. */
+static void store_outcome(struct zn_core *core, struct result *result)
+{
+    struct zn_core_call *call = &core->call;
+    zmqnet_txn *txn = call->work.store.txn;
+    if (result->code != 0 && !is_refusal(result->code))
+        return;
+    if (result->code != 0 && !txn->commits_on_refusal)
+        roll_back(core, result);
+    zmqnet_txn_commit_on_refusal(txn);
+    if (txn->error == 0 && result->reply.n > ZN_KEY_REPLY_BYTES_MAX)
+        zn_txn_fail(txn, ZMQNET_ETOOBIG,
+                    "the result has %zu bytes, which is too much to store with a key",
+                    result->reply.n);
+    const struct zn_key_outcome outcome = {
+        .key = {core->key, call->key_bytes},
+        .time_us = call->work.now_us,
+        .code = result->code,
+        .fingerprints = call->fingerprints,
+        .reply = result->reply,
+    };
+    if (txn->error == 0)
+        zn_keys_add(&call->work.store, &core->release.limits, &outcome, call->work.now_us);
+}
+
+static struct result run_command(struct zn_core *core, const struct zmqnet_request *request)
+{
+    struct zn_core_call *call = &core->call;
+    zmqnet_txn *txn = call->work.store.txn;
+    uint64_t since_us = read_clock_us(core);
+    const void *reply = NULL;
+    size_t reply_bytes = 0;
+    int code = core->execute(request, txn, &reply, &reply_bytes, core->release.arg);
+    struct result result = {code > ZMQNET_CODE_MAX ? 1 : code, {reply, reply ? reply_bytes : 0}};
+    if (call->key_state == ZN_KEY_REPEAT) {
+        result = (struct result){call->first.code, call->first.reply};
+        roll_back(core, &result);
+    } else if (call->key_state == ZN_KEY_NEW) {
+        store_outcome(core, &result);
+    }
+    count(core, result.code == 0 ? txn->error : result.code, since_us);
+    return result;
+}
+
+/* ---- timers ---- */
+
+static struct result reply_to_fire(struct zn_core *core, enum zn_attempt_result outcome,
+                                   const char *prefix, struct zn_slice why)
+{
+    /* `why` may point into core->reply. */
+    struct zn_writer *out = &core->scratch;
+    zn_writer_reset(out);
+    zn_writer_add_word(out, outcome);
+    zn_writer_add(out, zn_slice_of(prefix));
+    why.n = why.n < 4 * ZN_WORK_ERROR_MAX ? why.n : 4 * ZN_WORK_ERROR_MAX;
+    zn_writer_add(out, why);
+    return (struct result){out->has_failed ? ZMQNET_ENOMEM : 0, zn_writer_slice(out)};
+}
+
+static void finish_timer(struct zn_work *work, const struct zn_item *item)
+{
+    zn_work_begin(work);
+    zn_work_finish(work, item);
+    zn_work_end(work);
+}
+
+/* A refusal is the command's decision, and ends the timer. But if the refusal would undo the next
+ * timer of a chain, a schedule would end unnoticed. So that refusal counts as a failure. */
+static struct result end_unsuccessful_timer(struct zn_core *core, const struct zn_item *item,
+                                            struct result result)
+{
+    struct zn_work *work = &core->call.work;
+    bool keeps_writes = is_refusal(result.code) && work->store.txn->commits_on_refusal;
+    if (!keeps_writes)
+        roll_back(core, &result);
+    if (result.code == ZMQNET_CODE_NOT_YET)
+        return reply_to_fire(core, ZN_ATTEMPT_POSTPONED, "", result.reply);
+    if (!is_refusal(result.code)) {
+        char text[48] = "";
+        if (result.reply.n == 0)
+            snprintf(text, sizeof text, "`execute` returned the error %d", result.code);
+        return reply_to_fire(core, ZN_ATTEMPT_FAILED, text, result.reply);
+    }
+    if (!keeps_writes && core->call.continues_chain && item->kind == ZN_WORK_TIMER)
+        return reply_to_fire(core, ZN_ATTEMPT_FAILED, CHAIN_TEXT, result.reply);
+    if (!keeps_writes)
+        finish_timer(work, item);
+    zn_work_note(work, ZMQNET_LEVEL_WARN, "work.refused",
+                 "%.*s has refused its timer (%.*s) with the code %d: %.*s",
+                 ZN_SLICE_SHOWN(item->function), ZN_SLICE_SHOWN(item->id), result.code,
+                 (int)result.reply.n, result.reply.n > 0 ? result.reply.at : "");
+    return reply_to_fire(core, ZN_ATTEMPT_DONE, "", (struct zn_slice){0});
+}
+
+static struct result fire(struct zn_core *core, const struct zmqnet_request *step,
+                          const struct zn_claim *claim)
+{
+    struct zn_core_call *call = &core->call;
+    zmqnet_txn *txn = call->work.store.txn;
+    struct zn_item item;
+    /* A command may have cancelled or replaced the timer since it was claimed. */
+    bool is_current = zn_item_find(&call->work.store, claim->id, &item) &&
+                      item.serial == claim->serial && item.state == ZN_ITEM_RUNNING;
+    ZN_SOMETIMES(!is_current, "a timer is cancelled or replaced after it was claimed");
+    if (is_current && item.kind != ZN_WORK_TASK)
+        call->function = zn_release_find_runnable(&core->release, item.kind, item.function);
+    /* The clock may have been reset. And if the step has waited for slow timers, the commands of
+     * the clients go first. */
+    if (!call->function || claim->term != step->term || item.due_us > step->time_us ||
+        step->timeout_ms * ZN_MS < ZN_TIMER_US)
+        return reply_to_fire(core, ZN_ATTEMPT_CANCELLED, "", (struct zn_slice){0});
+
+    finish_timer(&call->work, &item); /* first, so that the command can reuse the key */
+    struct zmqnet_request request = *step;
+    request.body = item.body.n > 0 ? item.body.at : NULL;
+    request.body_bytes = item.body.n;
+    struct result result = run_command(core, &request);
+    if (txn->error != 0 && result.code <= 0) /* the log tells the scheduler why */
+        return (struct result){txn->error, {0}};
+    if (result.code != 0)
+        return end_unsuccessful_timer(core, &item, result);
+    return reply_to_fire(core, ZN_ATTEMPT_DONE, "", (struct zn_slice){0});
+}
+
+static struct result run_step(struct zn_core *core, const struct zmqnet_request *request)
+{
+    struct zn_slice in = {request->body, request->body_bytes};
+    struct zn_step_head head;
+    struct zn_claim claim;
+    zn_writer_reset(&core->reply);
+    bool is_valid = zn_step_take_head(&in, &head);
+    if (is_valid && head.kind == ZN_STEP_FIRE && zn_step_take_claim(&in, &claim))
+        return fire(core, request, &claim);
+    if (!is_valid || head.kind == ZN_STEP_FIRE ||
+        !zn_step_execute(&core->call.work, head, in, &core->reply))
+        return (struct result){MALFORMED, zn_slice_of("the step is malformed")};
+    if (core->reply.has_failed)
+        return (struct result){ZMQNET_ENOMEM, {0}};
+    return (struct result){0, zn_writer_slice(&core->reply)};
+}
+
+/* ---- the log's callbacks ---- */
+
+/* Returns false if the program must answer. The packages have further requests, for imports. */
+static bool answer_operator(struct zn_core *core, struct zn_slice body, struct result *result)
+{
+    result->code = zn_request_answer(&core->call.work, body, false, &core->reply);
+    result->reply = zn_writer_slice(&core->reply);
+    if (result->code != ZN_REQUEST_UNKNOWN)
+        return true;
+    result->code = MALFORMED;
+    return !core->release.is_of_package;
+}
+
+int zn_core_execute(struct zn_core *core, const struct zmqnet_request *request, zmqnet_txn *txn,
+                    const void **reply, size_t *reply_bytes)
+{
+    const struct zn_slice body = {request->body, request->body_bytes};
+    struct result result;
+    begin_call(core, txn, request->authority, request->time_us, request->term);
+    if (request->authority == ZMQNET_AUTHORITY_TIMER)
+        result = run_step(core, request);
+    else if (request->authority != ZMQNET_AUTHORITY_OPERATOR ||
+             !answer_operator(core, body, &result))
+        result = run_command(core, request);
+    txn->core = NULL;
+    *reply = result.reply.at;
+    *reply_bytes = result.reply.n;
+    return result.code;
+}
+
+int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64_t now_us,
+                  const void **reply, size_t *reply_bytes)
+{
+    const struct zn_slice body = {query->body, query->body_bytes};
+    struct result result;
+    begin_call(core, query->txn, query->authority, now_us, 0);
+    if (query->authority == ZMQNET_AUTHORITY_OPERATOR && answer_operator(core, body, &result)) {
+        *reply = result.reply.at;
+        *reply_bytes = result.reply.n;
+        result.code = result.code == ZMQNET_ENOMEM ? ZMQNET_CANNOT_APPLY : result.code;
+    } else if (!core->query) {
+        result.code = MALFORMED;
+    } else {
+        uint64_t since_us = read_clock_us(core);
+        result.code = core->query(query, reply, reply_bytes, core->release.arg);
+        count(core, result.code, since_us);
+    }
+    query->txn->core = NULL;
+    return result.code;
+}

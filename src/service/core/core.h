@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The service core: timers, tasks, idempotency keys, and the requests of the tools. Services in C,
+ * Python and Node.js all use it, and the simulator runs it. It treats the bodies of calls as opaque
+ * bytes. This layer is pure. docs/internals/service-core.md explains the design.
+ *
+ * A core stands between a transactional log and the program. It passes each call on to the
+ * program's `execute` or `query`, except for the steps of a scheduler and the requests of the
+ * tools. Meanwhile the program reaches the core through the call's transaction.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   sandbox.c    runs a core and a scheduler on records in memory, for the tests of a service
+ *   scheduler.c  decides when the leader appends steps, and tracks the attempts in its process
+ *   core.c       runs calls and timers; what the program calls during a transaction
+ *   requests.c   the requests of the tools
+ *   census.c     counts the stored work
+ *   steps.c      the appends of a scheduler: their encoding, and what they do
+ *   work.c       the rules: retries, lost attempts, schedules, and a clock that has gone back
+ *   keys.c       idempotency keys
+ *   release.c    the functions that the program has declared
+ *   item.c       the records and the queues of timers and tasks
+ *   store.c      the core's keys in the record store
+ *   slice.c      encodings
+ */
+#ifndef ZN_SERVICE_CORE_CORE_H
+#define ZN_SERVICE_CORE_CORE_H
+
+#include "service/core/keys.h"
+#include "service/core/work.h"
+
+/* The call that the program is running. */
+struct zn_core_call {
+    enum zmqnet_authority authority;
+    struct zn_work work;
+    uint64_t savepoint;           /* from before the program's first write */
+    struct zn_function *function; /* under which the call is counted, or NULL */
+
+    /* The call is the command of a timer, and has set another timer for the same function. */
+    bool continues_chain;
+
+    enum {
+        ZN_KEY_NONE,   /* the call has no idempotency key, or has only looked it up */
+        ZN_KEY_NEW,    /* the call's outcome must be stored */
+        ZN_KEY_REPEAT, /* the caller gets `first` instead of the program's result */
+    } key_state;
+    struct zn_key_outcome first;
+    struct zn_fingerprints fingerprints;
+    size_t key_bytes;
+};
+
+/* Only one callback at a time may use a core. Its `release` is constant, apart from the counters,
+ * so other threads may read the release. */
+struct zn_core {
+    struct zn_release release;
+
+    /* The owner sets these after zn_core_open(). The callbacks receive release.arg. */
+    int (*execute)(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg);
+    int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
+                 void *arg);    /* may be NULL */
+    uint64_t (*clock_us)(void); /* a monotonic clock for the counters; may be NULL */
+    struct zn_notes notes;      /* may stay zero */
+    unsigned char secret[16];   /* random, so that the ids of two cores differ */
+
+    uint64_t ids_n;
+    struct zn_core_call call;
+    char key[ZN_WORK_KEY_MAX]; /* the idempotency key of `call` */
+    struct zn_writer scratch, reply;
+};
+
+/* Returns the same codes as zn_release_open(). The core may be closed in any case. */
+int zn_core_open(struct zn_core *core, const struct zmqnet_function *functions, size_t functions_n,
+                 struct zmqnet_diag *diag);
+void zn_core_close(struct zn_core *core);
+
+/* ---- for the owner ---- */
+
+/* Takes the place of the program's `execute`. Afterwards, core->call.work.first_due_us says when
+ * the leader's scheduler must dispatch at the latest. */
+int zn_core_execute(struct zn_core *core, const struct zmqnet_request *request, zmqnet_txn *txn,
+                    const void **reply, size_t *reply_bytes);
+/* Takes the place of the program's `query`. A query has no time of its own, so `now_us` is the
+ * replica's best guess of the log's time. */
+int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64_t now_us,
+                  const void **reply, size_t *reply_bytes);
+struct zn_store zn_core_store(struct zn_core *core, zmqnet_txn *txn);
+
+/* ---- for the packages, during `execute` or `query`; zmqnet_service.h has the rest ---- */
+
+/* Looks up the call's idempotency key. `spelling` identifies the call, and may be empty in a second
+ * lookup. Returns true if the callback must now return, because the core has the answer.
+ *
+ * Unless `is_final` is set, the function only finds a repeat. So a package can answer a repeat
+ * before it decodes the arguments, which this release may no longer accept. With `is_final`, the
+ * function also refuses a key that belongs to another call, and makes the core store the outcome of
+ * this call. */
+bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
+                       bool is_final);
+
+/* Answers a request of requests.h. Returns 0, the code of a refusal, or ZMQNET_ENOMEM. *reply is
+ * valid until the next request. */
+int zn_core_request(zmqnet_txn *txn, struct zn_slice request, struct zn_slice *reply);
+
+#endif

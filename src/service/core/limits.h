@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_SERVICE_CORE_LIMITS_H
+#define ZN_SERVICE_CORE_LIMITS_H
+
+#include <stdint.h>
+
+#include "base/units.h"
+
+#define ZN_MINUTE (60 * ZN_SECOND)
+#define ZN_HOUR (60 * ZN_MINUTE)
+
+/* ---- functions and items ---- */
+
+#define ZN_FUNCTION_NAME_MAX 255
+/* The packages allow 255 characters in the key of a timer, and in an idempotency key. */
+#define ZN_WORK_KEY_MAX 1020
+#define ZN_WORK_BODY_MAX (256u << 10)
+#define ZN_WORK_ERROR_MAX 400 /* characters */
+/* In the year 2255. Node.js cannot represent a later time exactly. */
+#define ZN_WORK_TIME_MAX_US ((UINT64_C(1) << 53) - 1)
+
+#define ZN_TASK_TIMEOUT_US ZN_MINUTE
+#define ZN_TASK_CONCURRENCY 10
+#define ZN_TASK_CONCURRENCY_MAX 1000
+/* The attempts of all tasks together. A dispatch lists them, so they must fit into an entry. */
+#define ZN_TASKS_RUNNING_MAX 16384
+
+/* ---- retries ---- */
+
+/* The pauses between 110 attempts add up to about three days. */
+#define ZN_WORK_ATTEMPTS 110
+#define ZN_WORK_ATTEMPTS_MAX 1000
+#define ZN_FAILURES_OF_FAILING 5 /* from then on, an item is a health problem */
+#define ZN_LOSSES_OF_SUSPECT 2
+#define ZN_LOSSES_OF_CULPRIT 5
+
+/* The texts of errors may grow the store this far beyond its size limit. */
+#define ZN_CORE_RESERVE_BYTES (256u << 10)
+
+/* ---- transactions ---- */
+
+/* The time for the command of one timer. It is half of the default timeout of the calls that wait
+ * meanwhile. */
+#define ZN_TIMER_US (5 * ZN_SECOND)
+#define ZN_BATCH_BODY_BYTES (256u << 10) /* a batch of items ends with the one that exceeds this */
+
+/* The limits that the simulator and the sandboxes lower. */
+struct zn_core_limits {
+    uint32_t batch_max;       /* the items that one transaction claims, settles or lists */
+    uint32_t scan_max;        /* the items that one transaction examines */
+    uint64_t backoff_max_us;  /* the longest pause after a failure */
+    uint64_t postponement_us; /* the pause of an item that needs another release */
+    uint64_t key_age_us;      /* for how long an idempotency key is kept */
+    uint32_t keys_max;
+    uint64_t keys_bytes_max; /* of the outcomes of all idempotency keys */
+};
+
+#define ZN_CORE_LIMITS                                                                             \
+    ((struct zn_core_limits){                                                                      \
+        .batch_max = 256,                                                                          \
+        .scan_max = 4096,                                                                          \
+        .backoff_max_us = ZN_HOUR,                                                                 \
+        .postponement_us = 10 * ZN_SECOND,                                                         \
+        .key_age_us = 24 * ZN_HOUR,                                                                \
+        .keys_max = 100000,                                                                        \
+        .keys_bytes_max = 64u << 20,                                                               \
+    })
+
+#endif

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/* The owner of the driver (driver.h) for a service in C. It runs the tasks in threads, which start
+ * on demand and are reused. */
+#ifndef ZN_SERVICE_POOL_H
+#define ZN_SERVICE_POOL_H
+
+#include "service/driver.h"
+
+struct zn_task_pool;
+
+/* Checks the options, and opens the driver. Returns 0, or the code of `diag`. The pool must be
+ * closed in either case. */
+int zn_task_pool_open(struct zn_task_pool **pool, const struct zmqnet_core_options *options,
+                      struct zmqnet_diag *diag);
+struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool);
+/* Attaches the driver, and starts its work. Returns as zn_service_driver_attach() does. */
+int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_paused,
+                        struct zmqnet_diag *diag);
+/* Drains the tasks, cancels the remaining ones, and waits for their functions. Call it before the
+ * log is closed. Blocks. */
+void zn_task_pool_stop(struct zn_task_pool *pool);
+/* Call it after the log is closed. Does nothing if *pool is NULL. */
+void zn_task_pool_close(struct zn_task_pool **pool);
+
+#endif
