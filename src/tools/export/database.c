@@ -274,7 +274,7 @@ static void fill_work(struct zn_database *db)
     const struct zn_type plain = {0};
     struct zn_text due = {0};
     struct zn_text error = {0};
-    struct zn_work work;
+    struct zn_work_row work;
     zn_layout_seek(db->x, ZN_LAYOUT_WORK);
     while (zn_layout_next_work(db->x, &work)) {
         const struct zn_value why =

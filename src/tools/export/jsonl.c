@@ -176,7 +176,7 @@ static void write_fields_and_rows(struct output *out, struct zn_layout *layout)
     }
 }
 
-static void put_work(const struct zn_work *work, struct zn_text *line)
+static void put_work(const struct zn_work_row *work, struct zn_text *line)
 {
     put_string(line, "{\"type\":", work->kind);
     if (work->key.at)
@@ -198,7 +198,7 @@ static void write_work(struct output *out)
 {
     struct sorter sorter = {0};
     struct zn_text line = {0};
-    struct zn_work work;
+    struct zn_work_row work;
     zn_layout_seek(out->x, ZN_LAYOUT_WORK);
     while (!out->has_stopped && zn_layout_next_work(out->x, &work)) {
         put_work(&work, &line);

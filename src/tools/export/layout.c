@@ -3,12 +3,10 @@
 
 #include "base/parse.h"
 #include "records/key_part.h"
+#include "service/core/item.h"
 
 #define SCHEMA_KEY "s"
 #define FORMAT "1"
-#define TIMER_PREFIX "timer:"
-#define LOSSES_MAX 5
-#define NUMBER_MAX ((INT64_C(1) << 53) - 1) /* the packages write no higher number */
 
 static struct zn_span key_of(const struct zmqnet_record *record)
 {
@@ -34,17 +32,9 @@ static struct zn_span take_until(struct zn_span *in, char separator)
     return part;
 }
 
-static bool take_number(struct zn_span *header, int64_t *number)
-{
-    const struct zn_span digits = take_until(header, ' ');
-    *number = 0;
-    for (size_t i = 0; i < digits.n; i++) {
-        if (digits.at[i] < '0' || digits.at[i] > '9' || *number > NUMBER_MAX)
-            return false;
-        *number = 10 * *number + (digits.at[i] - '0');
-    }
-    return digits.n > 0 && *number <= NUMBER_MAX;
-}
+static struct zn_slice slice_of(struct zn_span span) { return (struct zn_slice){span.at, span.n}; }
+
+static struct zn_span span_of(struct zn_slice slice) { return (struct zn_span){slice.at, slice.n}; }
 
 static bool refuse(struct zn_export *x, struct zn_span key)
 {
@@ -193,55 +183,32 @@ bool zn_layout_next_row(struct zn_export *x, struct zn_layout *layout, struct zn
 
 /* ---- timers and tasks ---- */
 
-static const char *state_name(struct zn_span letter)
+static bool parse_work(struct zn_span id, struct zn_span value, struct zn_work_row *work)
 {
-    if (zn_span_is(letter, "p") || zn_span_is(letter, "q"))
-        return "pending";
-    if (zn_span_is(letter, "r"))
-        return "running";
-    return zn_span_is(letter, "s") ? "suspended" : NULL;
-}
-
-/* No text is stored for a lost attempt, or while the store is full. */
-static struct zn_span explain(struct zn_span error, int64_t failures, int64_t losses)
-{
-    bool has_text = !zn_span_is(error, "\"\"");
-    if (losses >= LOSSES_MAX || (losses > 0 && !has_text))
-        return zn_span_of(
-            "\"its process has died, or has lost the leadership, during the attempt\"");
-    if (failures > 0 && !has_text)
-        return zn_span_of("\"it has failed while the store was full, so only the log of the "
-                          "replica says why\"");
-    return has_text ? error : (struct zn_span){0};
-}
-
-static bool parse_work(struct zn_span id, struct zn_span value, struct zn_work *work)
-{
-    struct zn_span header = take_until(&value, '\n');
-    const struct zn_span error = take_until(&value, '\n');
-    int64_t term, losses;
-    *work = (struct zn_work){.id = id, .call = value};
-    work->kind = take_until(&header, ' ');
-    work->function = take_until(&header, ' ');
-    const struct zn_span state = take_until(&header, ' ');
-    work->state = state_name(state);
-    work->is_suspended = zn_span_is(state, "s");
-    work->is_periodic = zn_span_is(work->kind, "periodic");
-    if (has_prefix(id, zn_span_of(TIMER_PREFIX)))
-        work->key = zn_span_after(id, strlen(TIMER_PREFIX));
-
-    bool is_known =
-        work->is_periodic || zn_span_is(work->kind, "timer") || zn_span_is(work->kind, "task");
-    if (!is_known || !work->state || !take_number(&header, &work->due_us) ||
-        !take_number(&header, &work->serial) || !take_number(&header, &term) ||
-        !take_number(&header, &work->failures) || !take_number(&header, &losses) || header.n > 0)
+    struct zn_item item;
+    if (!zn_item_parse(&item, slice_of(id), slice_of(value)))
         return false;
-    work->error = explain(error, work->failures, losses);
-    return zn_utf8_valid(id.at, id.n) && zn_span_is_json(error) && zn_span_starts(error, '"') &&
+    const struct zn_span why = span_of(zn_item_why(&item));
+    *work = (struct zn_work_row){
+        .id = id,
+        .kind = zn_span_of(zn_work_kind_name(item.kind)),
+        .function = span_of(item.function),
+        .is_periodic = item.kind == ZN_WORK_PERIODIC,
+        .is_suspended = item.state == ZN_ITEM_SUSPENDED,
+        .state = zn_item_state_name(item.state),
+        .due_us = (int64_t)item.due_us,
+        .serial = (int64_t)item.serial,
+        .failures = (int64_t)item.failures,
+        .error = zn_span_is(why, "\"\"") ? (struct zn_span){0} : why,
+        .call = span_of(item.body),
+    };
+    if (has_prefix(id, zn_span_of(ZN_TIMER_ID_PREFIX)))
+        work->key = zn_span_after(id, strlen(ZN_TIMER_ID_PREFIX));
+    return zn_utf8_valid(id.at, id.n) && zn_span_is_json(why) && zn_span_starts(why, '"') &&
            zn_span_is_json(work->call) && zn_span_member(work->call, "call").at;
 }
 
-bool zn_layout_next_work(struct zn_export *x, struct zn_work *work)
+bool zn_layout_next_work(struct zn_export *x, struct zn_work_row *work)
 {
     struct zmqnet_record record;
     if (!zn_export_next(x, &record))
@@ -258,14 +225,19 @@ bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome
     struct zmqnet_record record;
     if (!zn_export_next(x, &record))
         return false;
-    *outcome = (struct zn_call_outcome){.key = zn_span_after(key_of(&record), 1),
-                                        .reply = value_of(&record)};
-    struct zn_span header = take_until(&outcome->reply, '\n');
-    bool is_valid = take_number(&header, &outcome->time_us) && take_number(&header, &outcome->code);
-    for (size_t i = 0; i < 2 && header.n > 0; i++)
-        outcome->hashes[i] = take_until(&header, ' ');
-    if (!is_valid || !outcome->hashes[0].at || header.n > 0 ||
-        !zn_utf8_valid(outcome->key.at, outcome->key.n))
+    const struct zn_span key = zn_span_after(key_of(&record), 1);
+    struct zn_key_outcome stored;
+    if (!zn_keys_parse(&stored, slice_of(key), slice_of(value_of(&record))) ||
+        !zn_utf8_valid(key.at, key.n))
         return refuse(x, key_of(&record));
+    *outcome = (struct zn_call_outcome){
+        .key = key,
+        .time_us = (int64_t)stored.time_us,
+        .code = stored.code,
+        .reply = span_of(stored.reply),
+    };
+    memcpy(outcome->digits, stored.fingerprints.at, sizeof outcome->digits);
+    for (uint32_t i = 0; i < stored.fingerprints.n; i++)
+        outcome->hashes[i] = (struct zn_span){outcome->digits[i], ZN_FINGERPRINT_DIGITS};
     return true;
 }

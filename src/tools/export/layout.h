@@ -6,6 +6,7 @@
 #ifndef ZN_TOOLS_EXPORT_LAYOUT_H
 #define ZN_TOOLS_EXPORT_LAYOUT_H
 
+#include "service/core/keys.h"
 #include "tools/export/export.h"
 #include "tools/export/span.h"
 
@@ -54,7 +55,7 @@ bool zn_layout_next_field(struct zn_export *x, struct zn_layout *layout, struct 
 bool zn_layout_next_row(struct zn_export *x, struct zn_layout *layout, struct zn_row *row);
 
 /* A timer, a periodic command or a task. */
-struct zn_work {
+struct zn_work_row {
     struct zn_span id, kind, function;
     struct zn_span key; /* of a timer that has one */
     bool is_periodic, is_suspended;
@@ -64,14 +65,15 @@ struct zn_work {
     struct zn_span call;  /* a JSON object with at least the member "call" */
 };
 
-bool zn_layout_next_work(struct zn_export *x, struct zn_work *work);
+bool zn_layout_next_work(struct zn_export *x, struct zn_work_row *work);
 
 /* The outcome of the call with an idempotency key. */
 struct zn_call_outcome {
     struct zn_span key;
     int64_t time_us, code;
-    struct zn_span hashes[2]; /* the second may be absent */
-    struct zn_span reply;     /* any bytes */
+    struct zn_span hashes[ZN_FINGERPRINTS_MAX]; /* in `digits`; the second may be absent */
+    struct zn_span reply;                       /* any bytes */
+    char digits[ZN_FINGERPRINTS_MAX][ZN_FINGERPRINT_DIGITS];
 };
 
 bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome);
