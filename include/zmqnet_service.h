@@ -240,6 +240,95 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter(zmqnet_txn *txn, const char *name
  * Any thread, until the task's function returns. Blocks for at most timeout_ms. */
 ZMQNET_API bool zmqnet_task_wait(zmqnet_task *task, uint32_t timeout_ms);
 
+/* ---- the service core: for operators -------------------------------------------------------- */
+
+/* The functions of this section do what `zmqnet work`, `retry`, `discard` and `reset-clock` do, for
+ * a service in any language. They repeat their requests through elections, and no request is
+ * applied twice. On failure, `diag` receives the problem; it may be NULL. Each function returns 0,
+ * an error of zmqnet_raft_submit(), or:
+ * ZMQNET_ESECURITY  the client's key is not accepted, or lacks the right OPERATE
+ * ZMQNET_ENOLOG     there is no such log, or it does not use the service core
+ * ZMQNET_EREFUSED   the service has refused the request, for example because of an unknown id
+ * ZMQNET_EUNKNOWN   the last request was not answered in time, and may have taken effect
+ * Any thread, but not a callback. They block for at most timeout_ms per request, and need one
+ * request for each few hundred items. */
+
+/* The service to operate on. Never grows. */
+struct zmqnet_operator {
+    zmqnet_node *client; /* a client or a replica, as for zmqnet_raft_submit() */
+    const char *log;     /* the name of the log. NULL selects the replicas' only log */
+    uint32_t timeout_ms; /* 1..ZMQNET_TIMEOUT_MAX_MS, or 0 for 10 s */
+};
+
+enum zmqnet_work_state {
+    ZMQNET_WORK_FAILING, /* has failed 5 times in a row, or is suspended */
+    ZMQNET_WORK_SUSPENDED,
+    ZMQNET_WORK_PENDING,
+    ZMQNET_WORK_RUNNING,
+    ZMQNET_WORK_FUTURE, /* a timer for an absolute time that was set while the clock was ahead */
+    ZMQNET_WORK_ANY,
+};
+
+/* Selects timers, periodic commands and tasks. All zero selects the failing ones. Never grows. */
+struct zmqnet_work_selection {
+    /* If not NULL: exactly the items with these ids, which must be UTF-8. The other members are
+     * then ignored. */
+    const char *const *ids;
+    size_t ids_n;
+    const char *function; /* NULL: all functions */
+    enum zmqnet_work_state state;
+};
+
+/* A timer, the next run of a periodic command, or a task. Read only. */
+struct zmqnet_work_item {
+    const char *id; /* a UUID, "timer:KEY" or "periodic:NAME", followed by a NUL */
+    size_t id_bytes;
+    const char *kind; /* "timer", "periodic" or "task" */
+    const char *function;
+    const char *state; /* "pending", "running" or "suspended" */
+    uint64_t due_us;   /* since 1970. For a suspended item, when it was suspended */
+    uint64_t failures;
+    const char *error; /* why the last attempt has failed, or "" */
+    const void *body;  /* followed by a NUL */
+    size_t body_bytes;
+};
+
+/* `item` is valid until the callback returns. Returns whether to continue. */
+typedef bool zmqnet_work_visitor(const struct zmqnet_work_item *item, void *arg);
+
+/* Call visit(item, arg) for each selected item, in the calling thread. An item that changes during
+ * the call may be skipped, or visited twice. */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_service_list_work(const struct zmqnet_operator *op,
+                         const struct zmqnet_work_selection *selection, zmqnet_work_visitor *visit,
+                         void *arg, struct zmqnet_diag *diag);
+
+/* Make the selected items due now, and forget their failures. An item that is running or has not
+ * failed is skipped. If it was selected by its id, the request is refused instead.
+ * changed_n  receives the number of items that are known to be changed, also after an error. May be
+ *            NULL. */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_service_retry_work(const struct zmqnet_operator *op,
+                          const struct zmqnet_work_selection *selection, uint64_t *changed_n,
+                          struct zmqnet_diag *diag);
+
+/* Delete the selected items. An attempt that has already started may still have its effect.
+ * changed_n  as for zmqnet_service_retry_work(). */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_service_discard_work(const struct zmqnet_operator *op,
+                            const struct zmqnet_work_selection *selection, uint64_t *changed_n,
+                            struct zmqnet_diag *diag);
+
+/* If the log's time is ahead of the clocks of the majority, set it back to them. Correct the clocks
+ * first. Delays start again, but timers for absolute times stay (ZMQNET_WORK_FUTURE). Timers that
+ * have fired and idempotency keys that have expired are not restored.
+ * from_us, to_us
+ *            on success, receive the log's time before and after the call, in microseconds since
+ *            1970. They are equal if the time was not ahead. May be NULL. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_service_reset_clock(const struct zmqnet_operator *op,
+                                                         uint64_t *from_us, uint64_t *to_us,
+                                                         struct zmqnet_diag *diag);
+
 /* ---- reading a backup ----------------------------------------------------------------------- */
 
 /* The records of a service's backup, in memory. Read only. */

@@ -5,6 +5,7 @@ sources = {
   'directory.c': ['cold'],
   'driver.c': [],
   'open.c': ['cold'],
+  'operator.c': ['cold'],
   'pool.c': ['cold'],
   'settings.c': ['cold'],
 }

@@ -9,6 +9,7 @@
  *   open.c       opens, runs and closes a service in C
  *   settings.c   the defaults and the environment variables
  *   directory.c  the directory of a service, and the peers file of a sole replica
+ *   operator.c   sends the requests of the tools to a service
  *   backup.c     loads the records of a backup
  *
  * The functions block, and return 0 or the code of `diag`.

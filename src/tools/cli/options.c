@@ -27,6 +27,8 @@
 
 #define ON(verb) (1u << ZN_VERB_##verb)
 #define BACKING_UP (ON(backup) | ON(export) | ON(sql)) /* these verbs take a backup */
+#define REPAIRING (ON(retry) | ON(discard))
+#define OPERATING (ON(work) | REPAIRING | ON(reset_clock)) /* these verbs need the service core */
 #define AT(field) offsetof(struct zn_options, field)
 #define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)
@@ -34,7 +36,7 @@
 /* The verbs that talk to running replicas, through zn_command_peers() and zn_command_client(). */
 #define CLIENTS                                                                                    \
     (ON(send) | ON(wait) | ON(status) | ON(top) | ON(bench) | ON(reload) | ON(trace) |             \
-     BACKING_UP | ON(diff) | ON(query))
+     BACKING_UP | ON(diff) | ON(query) | OPERATING)
 #define EVERY ZN_EVERY_VERB
 #define FLAG ZN_OPTION_FLAG
 #define COUNT ZN_OPTION_COUNT
@@ -46,7 +48,9 @@
 #define LIST ZN_OPTION_LIST
 
 const struct zn_verb_row zn_verbs[ZN_VERBS_N] = {
-#define ZN_VERB_ROW(name, args, min, max, help) {#name, args, min, max, help},
+/* An identifier cannot contain a hyphen. */
+#define ZN_VERB_ROW(name, args, min, max, help)                                                    \
+    {ZN_VERB_##name == ZN_VERB_reset_clock ? "reset-clock" : #name, args, min, max, help},
     ZN_VERBS(ZN_VERB_ROW)
 #undef ZN_VERB_ROW
 };
@@ -56,7 +60,7 @@ const struct zn_option zn_option_rows[] = {
     {"name", 'n', TEXT, ON(serve), AT(name), "NAME", NULL, "the name of this replica", 0, 0},
     {"name", 'n', TEXT, ON(send), AT(name), "NAME", NULL,
      "send through this replica (default: any)", 0, 0},
-    {"name", 'n', TEXT, ON(query), AT(name), "NAME", NULL,
+    {"name", 'n', TEXT, ON(query) | OPERATING, AT(name), "NAME", NULL,
      "ask only this replica (default: any)", 0, 0},
     {"name", 'n', TEXT, ON(wait) | ON(status) | ON(reload), AT(name), "NAME", NULL,
      "ask only this replica (default: all)", 0, 0},
@@ -100,8 +104,8 @@ const struct zn_option zn_option_rows[] = {
      "let --restore use the backup of a log with another name", 0, 0},
     {"backups", 0, TEXT, ON(serve), AT(backups), "DIR[,every=DUR][,keep=N]", NULL,
      "take backups of the log regularly (default: every=24h,keep=7)", 0, 0},
-    {"log-name", 0, TEXT, ON(send) | BACKING_UP | ON(diff) | ON(query), AT(log_name), "NAME", NULL,
-     "the replicated log to use, if the replicas have several", 0, 0},
+    {"log-name", 0, TEXT, ON(send) | BACKING_UP | ON(diff) | ON(query) | OPERATING, AT(log_name),
+     "NAME", NULL, "the replicated log to use, if the replicas have several", 0, 0},
     {"log-name", 0, TEXT, ON(remove), AT(log_name), "NAME", NULL,
      "the log (with all its shards) or one shard (default: unnamed log)", 0, 0},
     {"restart-empty", 0, FLAG, ON(remove), AT(restart_empty), NULL, NULL,
@@ -110,6 +114,13 @@ const struct zn_option zn_option_rows[] = {
      "use the shard that contains this key", 0, 0},
     {"all", 0, FLAG, ON(backup), AT(all), NULL, NULL,
      "back up every log and shard into the directory FILE", 0, 0},
+    {"all", 0, FLAG, REPAIRING, AT(all), NULL, NULL, "select the items of all functions", 0, 0},
+    {"call", 0, TEXT, ON(work) | REPAIRING, AT(call), "NAME", NULL,
+     "select the items of this function", 0, 0},
+    {"state", 0, TEXT, ON(work), AT(state), "STATE", "failing", "list the items in this state",
+     0, 0},
+    {"state", 0, TEXT, ON(discard), AT(state), "STATE", "suspended",
+     "with --call or --all, select only this state", 0, 0},
     {"survivors", 0, FLAG, BACKING_UP, AT(survivors), NULL, NULL,
      "without a leader, back up the most up-to-date replica that answers", 0, 0},
     {"backup", 0, TEXT, ON(export) | ON(sql), AT(backup), "FILE", NULL,
@@ -132,6 +143,8 @@ const struct zn_option zn_option_rows[] = {
      "fail if the backup takes longer than this (default: never)", 1, YEAR_US},
     {"timeout", 't', DURATION, ON(query), AT(timeout_us), "DUR", "6s",
      "fail if the first reply takes longer than this", 1, ZMQNET_TIMEOUT_MAX_MS * ZN_MS},
+    {"timeout", 't', DURATION, OPERATING, AT(timeout_us), "DUR", "10s",
+     "fail if a request takes longer than this", 1, ZMQNET_TIMEOUT_MAX_MS * ZN_MS},
     {"watch", 0, FLAG, ON(query), AT(watch), NULL, NULL,
      "keep running, and print the reply whenever it changes", 0, 0},
     {"retries", 'r', NUMBER, ON(send) | ON(bench), AT(retries), "N", "3", "attempts in total",
@@ -177,7 +190,6 @@ const struct zn_option zn_option_rows[] = {
 /* clang-format on */
 #define ROWS (sizeof zn_option_rows / sizeof zn_option_rows[0])
 const size_t zn_option_rows_n = ROWS;
-_Static_assert(ROWS <= 64, "a set of rows is a 64-bit mask");
 
 /* ---- tokens ---- */
 
@@ -458,7 +470,7 @@ static int find_verb(struct scanner *scanner, struct zn_options *o, struct zn_pr
     return 0;
 }
 
-static int apply_option(const struct token *t, struct zn_options *o, uint64_t *given,
+static int apply_option(const struct token *t, struct zn_options *o, bool given[ROWS],
                         struct zn_problem *problem)
 {
     char spelled[64], hint[64];
@@ -478,24 +490,32 @@ static int apply_option(const struct token *t, struct zn_options *o, uint64_t *g
     if (row->values != NULL && t->text == NULL)
         return zn_problem_set(problem, ZN_PROBLEM_USAGE, "", "option %s needs a value: --%s %s",
                               spelled, row->name, row->values);
-    *given |= 1ull << (row - zn_option_rows);
+    given[row - zn_option_rows] = true;
     o->quorum_given = o->quorum_given || row->offset == AT(quorum);
     if (!store(row, t->text, o))
         return bad_value(row, spelled, t->text, problem);
     return 0;
 }
 
+static bool has_variable(const struct zn_option *row, enum zn_verb verb)
+{
+    /* ZMQNET_HELP would make every command useless. */
+    if (row->offset == AT(help) || row->offset == AT(version))
+        return false;
+    /* A ZMQNET_ALL that was set for `backup` must not decide what is deleted. */
+    bool selects = row->offset == AT(all) || row->offset == AT(call) || row->offset == AT(state);
+    return !(selects && (REPAIRING & 1u << verb));
+}
+
 /* Apply variables for options that the command line has not `given`. An empty variable counts as
  * unset. */
-static int apply_environment(char *(*variable)(const char *), uint64_t given, struct zn_options *o,
-                             struct zn_problem *problem)
+static int apply_environment(char *(*variable)(const char *), const bool given[ROWS],
+                             struct zn_options *o, struct zn_problem *problem)
 {
     for (size_t i = 0; i < ROWS; i++) {
         const struct zn_option *row = &zn_option_rows[i];
         char name[ZN_OPTION_VARIABLE_MAX];
-        /* ZMQNET_HELP would make every command useless. */
-        if (!(row->verbs & 1u << o->verb) || (given & 1ull << i) || row->offset == AT(help) ||
-            row->offset == AT(version))
+        if (!(row->verbs & 1u << o->verb) || given[i] || !has_variable(row, o->verb))
             continue;
         zn_option_variable(row, name);
         const char *value = variable(name);
@@ -529,7 +549,7 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     struct scanner scanner;
     struct token t;
     bool verb_seen = false;
-    uint64_t given = 0;
+    bool given[ROWS] = {0};
     *o = (struct zn_options){.args = argv};
     const char *json = variable("ZMQNET_JSON");
     if (json != NULL)
@@ -545,7 +565,7 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     scanner_init(&scanner, argc, argv);
     while (rc == 0 && next_token(&scanner, &t)) {
         if (t.kind != WORD)
-            rc = apply_option(&t, o, &given, problem);
+            rc = apply_option(&t, o, given, problem);
         else if (verb_seen)
             o->args[o->args_n++] = (char *)t.text;
         else

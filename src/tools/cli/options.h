@@ -29,6 +29,10 @@
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
     X(export, "FILE", 1, 1, "write the data of a service to a SQLite file, or as JSON Lines")      \
     X(sql, "QUERY [VALUE...]", 1, INT_MAX, "run a SQL query on a copy of the data of a service")   \
+    X(work, "", 0, 0, "show the timers and tasks of a service")                                    \
+    X(retry, "[ID...]", 0, INT_MAX, "retry failing or suspended timers and tasks now")             \
+    X(discard, "[ID...]", 0, INT_MAX, "delete timers and tasks without running them")              \
+    X(reset_clock, "", 0, 0, "set the time of a service back, after a clock was ahead")            \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, offline")          \
     X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \
     X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \
@@ -127,6 +131,9 @@ struct zn_options {
     /* The options of `zmqnet export` and `zmqnet sql`. */
     const char *backup;
     bool jsonl;
+
+    /* The options of `zmqnet work`, `zmqnet retry` and `zmqnet discard`. */
+    const char *call, *state;
 
     /* The options of `zmqnet bench`. */
     struct zn_option_list names;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/operator.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
@@ -79,6 +80,9 @@ static void offer_words(char *const words[], int n, struct zn_text *out)
     if (option != NULL && option->kind == ZN_OPTION_QUORUM) {
         offer("all", typed, out);
         offer("majority", typed, out);
+    } else if (option != NULL && option->offset == offsetof(struct zn_options, state)) {
+        for (enum zmqnet_work_state state = 0; state <= ZMQNET_WORK_ANY; state++)
+            offer(zn_operator_state_name(state), typed, out);
     } else if (option == NULL && typed[0] == '-') {
         offer_options(verb, typed, out);
     } else if (option == NULL && (verb == ZN_VERBS_N || verb == ZN_VERB_help)) {

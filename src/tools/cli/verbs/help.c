@@ -44,12 +44,19 @@ void zn_help_summary(struct zn_text *out)
              "\n");
     for (size_t v = 0; v < ZN_VERBS_N; v++)
         zn_text_printf(out, "  %-11s %s\n", zn_verbs[v].name, zn_verbs[v].help);
-    zn_text_add(out, "\n");
-    put_options(out, ZN_VERB_help, true);
+    zn_text_add(out, "\nCommon options:");
+    for (size_t i = 0; i < zn_option_rows_n; i++)
+        if (zn_option_rows[i].verbs == ZN_EVERY_VERB)
+            zn_text_printf(out, " --%s", zn_option_rows[i].name);
     zn_text_add(out,
                 "\nOptions can also be set in the environment: ZMQNET_SOME_FLAG sets --some-flag.\n"
                 "For more, run `zmqnet help SUBCOMMAND` or `man zmqnet`.\n");
 }
+
+#define STATES_NOTE                                                                                \
+    "\nSTATE is failing, suspended, pending, running, future or any. An item is failing if\n"      \
+    "it has failed 5 times in a row, or is suspended. The state future selects timers\n"           \
+    "for absolute times that were set while the log's time was ahead.\n"
 
 /* Notes below the options of a verb. */
 static const char *const notes[ZN_VERBS_N] = {
@@ -65,6 +72,19 @@ static const char *const notes[ZN_VERBS_N] = {
         "\nQUERY is one SELECT in the dialect of SQLite. Each VALUE replaces one ? in QUERY,\n"
         "and is read as JSON if it is valid JSON, or else as text. To list the tables and\n"
         "their columns, run the query: SELECT sql FROM sqlite_master\n",
+    [ZN_VERB_work] =
+        "\nPrints the counts of each function, and up to 20 items. With --json, prints all\n"
+        "selected items, one per line.\n" STATES_NOTE,
+    [ZN_VERB_retry] =
+        "\nPass either ids, --call or --all. The two options select the failing and suspended\n"
+        "items, and are never read from the environment.\n",
+    [ZN_VERB_discard] =
+        "\nPass either ids, --call or --all. These options and --state are never read from the\n"
+        "environment. An id selects its item in any state.\n" STATES_NOTE,
+    [ZN_VERB_reset_clock] =
+        "\nThe log's time never goes back by itself. Correct the clocks of the machines first.\n"
+        "This command then sets the log's time to the clocks of the majority. Timers that\n"
+        "have fired and idempotency keys that have expired are not restored.\n",
     [ZN_VERB_bench] =
         "\nWithout --rate, a client sends its next message when it receives an answer. With\n"
         "--rate, messages are due on a fixed schedule, and latency is measured from the\n"
