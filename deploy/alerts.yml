@@ -187,6 +187,16 @@ groups:
           summary: >-
             The program at {{ $labels.instance }} reports a problem. For details, run zmqnet status
 
+      - alert: ZmqnetWorkFailing
+        expr: zmqnet_service_work_failing > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The timer or task {{ $labels.call }} of the service {{ $labels.log }} keeps failing, and
+            is still being retried
+
       - alert: ZmqnetWorkSuspended
         expr: zmqnet_service_work_suspended > 0
         labels:
@@ -204,6 +214,16 @@ groups:
           summary: >-
             The timer or task {{ $labels.call }} of the service {{ $labels.log }} has been due for
             more than five minutes
+
+      - alert: ZmqnetTaskOverdue
+        expr: zmqnet_service_work_overdue > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The task {{ $labels.call }} of the service {{ $labels.log }} hangs at
+            {{ $labels.instance }}, although its timeout has expired
 
       - alert: ZmqnetShardsDown
         expr: zmqnet_log_shards_unavailable > 0 or zmqnet_log_shards_impaired > 0

@@ -1283,6 +1283,8 @@ struct zmqnet_raft_status {
      * the following fields are filled only in the result of zmqnet_status_get(). */
     bool uses_core;
     bool paused; /* this replica runs no timers and no tasks */
+    /* A status has at most 2048 of these rows, in all its logs together. Beyond that, the rows of
+     * idle functions are left out first, and the rows that show a problem last. */
     const struct zmqnet_function_status *functions;
     size_t functions_n;
 };

@@ -83,6 +83,8 @@ CASES = {
         [0, 1],
         2,
     ),
+    "ZmqnetWorkFailing": ({"zmqnet_service_work_failing": "0 1 0 1x15"}, [1, 17], 18),
+    "ZmqnetTaskOverdue": ({"zmqnet_service_work_overdue": "0 1 0 1x5"}, [1, 7], 8),
     "ZmqnetWorkSuspended": ({"zmqnet_service_work_suspended": "0 1"}, [0], 1),
     "ZmqnetWorkLate": ({"zmqnet_service_work_late_seconds": "0 300 360"}, [0, 1], 2),
     "ZmqnetProgramReportsProblem": ({"zmqnet_log_problem": "0 1"}, [0], 1),

@@ -11,6 +11,7 @@
 
 #define REPLICAS 3
 #define LOGS 2
+#define FUNCTIONS_MAX 5
 
 static const char *some_text(struct fuzz_in *in)
 {
@@ -35,11 +36,23 @@ static const char *some_text(struct fuzz_in *in)
 #define DRAW_NAMES DRAW_NAME
 #define DRAW_LONG_TEXT DRAW_NAME
 #define DRAW_MEMBERS(field) to->members_n = fuzz_u8(in) % (REPLICAS + 1)
+#define DRAW_FUNCTIONS(field) to->functions_n = fuzz_u8(in) % (FUNCTIONS_MAX + 1)
 
 static void draw_member(struct fuzz_in *in, struct zmqnet_raft_member *to)
 {
     switch (fuzz_u8(in) % 16) {
         ZN_MEMBER_FIELDS(DRAW)
+    }
+}
+
+static void draw_function(struct fuzz_in *in, struct zmqnet_function_status *to)
+{
+    *to =
+        (struct zmqnet_function_status){.kind = fuzz_u8(in) % 2 ? "periodic" : "task", .name = ""};
+    for (unsigned n = fuzz_u8(in) % 4; n > 0; n--) {
+        switch (fuzz_u8(in) % 16) {
+            ZN_FUNCTION_FIELDS(DRAW)
+        }
     }
 }
 
@@ -57,6 +70,7 @@ struct replica {
     struct zmqnet_peer_status peers[REPLICAS];
     struct zmqnet_raft_status logs[LOGS];
     struct zmqnet_raft_member members[REPLICAS];
+    struct zmqnet_function_status functions[LOGS][FUNCTIONS_MAX];
 };
 
 static void draw_replica(struct fuzz_in *in, const zmqnet_peers *peers, size_t at,
@@ -78,9 +92,12 @@ static void draw_replica(struct fuzz_in *in, const zmqnet_peers *peers, size_t a
                                                  .ready = true,
                                                  .members = r->members,
                                                  .members_n = REPLICAS,
+                                                 .functions = r->functions[i],
                                                  .shards.count = i == 0 ? 0 : 4};
         zn_status_default_strings(&r->logs[i]);
         draw_log(in, &r->logs[i]);
+        for (size_t k = 0; k < r->logs[i].functions_n; k++)
+            draw_function(in, &r->functions[i][k]);
     }
     r->status = (zmqnet_status){.name = r->peers[at].name, .peers = r->peers, .logs = r->logs};
     if (fuzz_u8(in) % 8 == 7)

@@ -59,6 +59,13 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
 #define SAME_NAMES SAME_NAME
 #define SAME_LONG_TEXT SAME_NAME
 #define SAME_MEMBERS(member) SAME_NUMBER(member##_n)
+#define SAME_FUNCTIONS SAME_MEMBERS
+
+static void same_function(const struct zmqnet_function_status *a,
+                          const struct zmqnet_function_status *b)
+{
+    ZN_FUNCTION_FIELDS(SAME)
+}
 
 static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_raft_member *b)
 {
@@ -70,6 +77,8 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     ZN_LOG_FIELDS(SAME)
     for (size_t i = 0; i < a->members_n; i++)
         same_member(&a->members[i], &b->members[i]);
+    for (size_t i = 0; i < a->functions_n; i++)
+        same_function(&a->functions[i], &b->functions[i]);
 }
 
 static void same_status(const zmqnet_status *a, const zmqnet_status *b)

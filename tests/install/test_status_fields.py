@@ -11,7 +11,7 @@ import pytest
 from support import public
 from support.env import ROOT
 
-LOG, MEMBER = "zmqnet_raft_status", "zmqnet_raft_member"
+LOG, MEMBER, FUNCTION = "zmqnet_raft_status", "zmqnet_raft_member", "zmqnet_function_status"
 C, PROTO, PYTHON, TYPESCRIPT = range(4)
 TYPES = {
     "NUMBER": ("uint(32|64)_t", "uint(32|64)", "int", "number"),
@@ -23,6 +23,12 @@ TYPES = {
     "NAMES": ("const char", "string", "str", "string"),
     "LONG_TEXT": ("const char", "string", "str", "string"),
     "MEMBERS": ("const struct zmqnet_raft_member", "repeated LogMember", "dict", "LogMember"),
+    "FUNCTIONS": (
+        "const struct zmqnet_function_status",
+        "repeated LogFunction",
+        "list",
+        "FunctionStatus",
+    ),
 }
 
 
@@ -41,11 +47,12 @@ def assert_agrees(struct, language, declared):
 def c_members(struct):
     """Return {member: its C type}."""
     rows = re.findall(
-        r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+)\)?;",
+        r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+(?:, \w+)*)\)?;",
         block("include/zmqnet.h", f"struct {struct} {{"),
         re.M,
     )
-    return {member: kind for kind, member in rows if member != "members_n"}
+    declared = {member: kind for kind, members in rows for member in members.split(", ")}
+    return {m: kind for m, kind in declared.items() if m not in ("members_n", "functions_n")}
 
 
 def test_generated_declarations_are_current():
@@ -55,7 +62,7 @@ def test_generated_declarations_are_current():
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.parametrize("struct", [LOG, MEMBER])
+@pytest.mark.parametrize("struct", [LOG, MEMBER, FUNCTION])
 def test_the_header_has_the_status_fields(struct):
     declared = c_members(struct)
     if struct == LOG:
@@ -65,7 +72,9 @@ def test_the_header_has_the_status_fields(struct):
     assert_agrees(struct, C, declared)
 
 
-@pytest.mark.parametrize("struct, message", [(LOG, "LogView"), (MEMBER, "LogMember")])
+@pytest.mark.parametrize(
+    "struct, message", [(LOG, "LogView"), (MEMBER, "LogMember"), (FUNCTION, "LogFunction")]
+)
 def test_the_proto_file_has_the_status_fields(struct, message):
     rows = re.findall(
         r"^  (\w.*?) (\w+) = (\d+);", block("proto/zmqnet.proto", f"message {message} {{"), re.M
@@ -75,13 +84,17 @@ def test_the_proto_file_has_the_status_fields(struct, message):
         assert int(number) == public.status_fields()[struct][member][1], member
 
 
-@pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "Member")])
+@pytest.mark.parametrize(
+    "struct, name", [(LOG, "LogStatus"), (MEMBER, "Member"), (FUNCTION, "FunctionStatus")]
+)
 def test_the_python_classes_have_the_status_fields(struct, name):
     text = block("sdk/python/zmqnet/status.py", f"class {name}:", "\n\n\n")
     assert_agrees(struct, PYTHON, dict(re.findall(r"^    (\w+): (\w+)", text, re.M)))
 
 
-@pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember")])
+@pytest.mark.parametrize(
+    "struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember"), (FUNCTION, "FunctionStatus")]
+)
 def test_the_typescript_types_have_the_status_fields(struct, name):
     rows = re.findall(
         r"^    (\w+): (\w+)", block("sdk/node/index.d.ts", f"interface {name} {{"), re.M

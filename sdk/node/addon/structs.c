@@ -359,6 +359,19 @@ static void set_camel_case(napi_env env, napi_value object, const char *member, 
 #define FROM_CHANGE(value) js_text(env, change_name((int)(value)))
 #define FROM_ROLE(value) js_text(env, zmqnet_role_name(value))
 #define FROM_MEMBERS(value) js_members(env, from)
+#define FROM_FUNCTIONS(value) js_functions(env, from)
+
+static napi_value js_functions(napi_env env, const struct zmqnet_raft_status *log)
+{
+    napi_value functions = js_array(env);
+    for (size_t i = 0; i < log->functions_n; i++) {
+        const struct zmqnet_function_status *from = &log->functions[i];
+        napi_value o = js_object(env);
+        ZN_FUNCTION_FIELDS(SET_FIELD)
+        js_set_at(env, functions, i, o);
+    }
+    return functions;
+}
 
 static napi_value js_members(napi_env env, const struct zmqnet_raft_status *log)
 {

@@ -137,6 +137,7 @@ LEFT_OUT = {
         "raft_query",
         "raft_read",
     ],
+    "it serves the HTTP server, and a program calls status()": ["member.status"],
     "JavaScript runs in no thread of the library": ["in_callback"],
     "the garbage collector owns all results": [
         "backup_close",

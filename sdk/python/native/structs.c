@@ -149,6 +149,15 @@ PyObject *py_key_owner(const struct zmqnet_key_owner *from)
 #define PUT_CHANGE(key, value) PUT_NAME(key, zmqnet_change_text(value))
 #define PUT_ROLE(key, value) PUT_NAME(key, zmqnet_role_name(value))
 #define PUT_MEMBERS(key, value) PUT_LIST(key, member, zmqnet_raft_status_member, from->members_n)
+#define PUT_FUNCTIONS(key, value) PUT_LIST(key, function, FUNCTION_AT, from->functions_n)
+#define FUNCTION_AT(log, i) (&(log)->functions[i])
+
+static PyObject *function(const struct zmqnet_function_status *from)
+{
+    PyObject *fields = PyDict_New();
+    ZN_FUNCTION_FIELDS(PUT_FIELD)
+    return fields;
+}
 
 static PyObject *member(const struct zmqnet_raft_member *from)
 {

@@ -151,12 +151,13 @@ RECORDS = {
     "peer_status": ("PeerStatus", ""),
     "raft_member": ("Member", ""),
     "raft_status": ("LogStatus", ""),
+    "function_status": ("FunctionStatus", ""),
     "connection": ("Connection", ""),
     "heard": ("Heard", ""),
     "step": ("Step", ""),
     "status": ("Status", ""),
     "health": ("Health", ""),
-    "member": ("Machine", ""),
+    "member": ("Machine", "status="),  # for the HTTP server; a program calls status()
     "problem": ("Problem", ""),
     "entry": ("Entry", ""),
     "query": ("Query", "body= token= txn="),  # it is the body

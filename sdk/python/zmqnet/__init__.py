@@ -56,6 +56,7 @@ from .state import Entry, Query, Shard, Shards, Snapshot, State, Stop, save_vers
 from .status import (
     Connection,
     Heard,
+    FunctionStatus,
     LogEvent,
     LogStatus,
     Member,
@@ -137,6 +138,7 @@ __all__ = [
     "Entry",
     "Error",
     "Failed",
+    "FunctionStatus",
     "Health",
     "Heard",
     "Index",

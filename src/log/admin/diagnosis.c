@@ -18,6 +18,7 @@
 #include "base/names.h"
 #include "base/remedy.h"
 #include "base/units.h"
+#include "log/admin/backlog.h"
 #include "log/admin/outage.h"
 #include "mesh/wire/status_fields.h"
 #include "raft/program.h"
@@ -312,15 +313,24 @@ static void examine_followers(struct zn_findings *f, const struct zmqnet_raft_st
 static void examine_clocks(struct zn_findings *f, const struct zn_survey_log *r)
 {
     uint32_t ahead_s = 0;
-    ZN_SURVEY_EACH (r, name, own)
+    bool uses_core = false;
+    ZN_SURVEY_EACH (r, name, own) {
         ahead_s = own->time_ahead_s > ahead_s ? own->time_ahead_s : ahead_s;
+        uses_core |= own->uses_core;
+    }
     if (ahead_s != 0) {
         ZN_FOUND(f, TIME_STOPPED, "", ahead_s >= ZN_HEALTH_PATIENCE_S,
                  "The time in the data has stopped, because it is %s ahead of the system clocks.",
                  span_of(ahead_s).text);
-        ZN_ADVISE(f,
-                  "If the system clocks are wrong, correct them. Otherwise, wait until they catch "
-                  "up, or take a backup and restore it.");
+        if (uses_core)
+            ZN_ADVISE(f,
+                      "Timers and retries wait meanwhile. Make sure that the system clocks are "
+                      "correct, and then run: zmqnet reset-clock%s%s",
+                      r->log->name[0] ? " --log " : "", r->log->name);
+        else
+            ZN_ADVISE(
+                f, "If the system clocks are wrong, correct them. Otherwise, wait until they catch "
+                   "up, or take a backup and restore it.");
     }
     for (size_t i = 0; i < zmqnet_peers_count(r->survey->peers); i++) {
         const char *member = zn_survey_name(r->survey, i);
@@ -528,6 +538,7 @@ static size_t examine_log(struct zn_findings *f, const struct zn_survey_log *r)
     examine_clocks(f, r);
     examine_versions(f, r);
     examine_records(f, r);
+    zn_backlog_examine(f, r);
     if (is_sharded)
         examine_shards(f, r);
     else if (accepts_writes) /* a leader that is losing its majority calls its members blocked */

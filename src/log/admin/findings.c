@@ -213,7 +213,32 @@ int zn_findings_finish(struct zn_findings *findings, zmqnet_health **health)
     return 0;
 }
 
+void zn_findings_keep_status(zmqnet_health *health, const char *name, zmqnet_status **status)
+{
+    struct zn_findings *findings = (struct zn_findings *)health;
+    for (size_t i = 0; *status && i < health->members_n; i++) {
+        struct zn_member_row *row = &findings->rows[i];
+        if (row->status || strcmp(row->name, name) != 0)
+            continue;
+        row->member.status = row->status = *status;
+        *status = NULL;
+    }
+}
+
 /* ---- reading ---- */
+
+bool zn_findings_allow_deploy(const zmqnet_health *health)
+{
+    if (health->problems_n == ZN_HEALTH_PROBLEMS_MAX) /* others may have been left out */
+        return health->verdict == ZMQNET_VERDICT_HEALTHY;
+    for (size_t i = 0; i < health->problems_n; i++) {
+        enum zmqnet_problem_code code = zmqnet_health_problem(health, i)->code;
+        if (code != ZMQNET_PROBLEM_WORK_FAILING && code != ZMQNET_PROBLEM_TASK_OVERDUE &&
+            row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
+            return false;
+    }
+    return true;
+}
 
 const struct zmqnet_member *zmqnet_health_member(const zmqnet_health *health, size_t i)
 {
@@ -232,6 +257,8 @@ void zmqnet_health_free(zmqnet_health **health)
     struct zn_findings *findings = (struct zn_findings *)*health;
     for (size_t i = 0; findings && i < findings->health.problems_n; i++)
         free(findings->found[i]);
+    for (size_t i = 0; findings && i < findings->health.members_n; i++)
+        zmqnet_status_free(&findings->rows[i].status);
     free(findings);
     *health = NULL;
 }

@@ -29,11 +29,15 @@ struct zn_findings {
     struct zn_member_row {
         struct zmqnet_member member; /* points to `name` */
         char name[ZN_NAME_MAX + 1];
+        zmqnet_status *status; /* owned, or NULL; `member` points to it */
     } rows[];
 };
 
 /* Returns the verdict in the code's row of ZMQNET_PROBLEMS. */
 enum zmqnet_verdict zn_findings_verdict_of(enum zmqnet_problem_code code);
+
+/* Returns whether the verdict is HEALTHY, or would be without the problems of timers and tasks. */
+bool zn_findings_allow_deploy(const zmqnet_health *health);
 
 /* Returns a report without problems, and with a member for each replica of the peers file. Returns
  * NULL if memory is short. */
@@ -55,5 +59,9 @@ void zn_findings_advise(struct zn_findings *findings, const char *format, ...)
 /* Completes the report, and passes it to *health. Returns 0, or frees the report and returns
  * ZMQNET_ENOMEM. */
 int zn_findings_finish(struct zn_findings *findings, zmqnet_health **health);
+
+/* Passes *status to the report's member of that name, and sets *status to NULL. Does nothing if
+ * *status is NULL, or if there is no such member. */
+void zn_findings_keep_status(zmqnet_health *health, const char *name, zmqnet_status **status);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/names.h"
 #include "base/units.h"
 #include "log/admin/diagnosis.h"
+#include "log/admin/findings.h"
 #include "mesh/loop/module.h"
 #include "mesh/wire/status_fields.h"
 #include "os/clock.h"
@@ -142,8 +143,13 @@ static int gather(struct round *round, zmqnet_node *node, const char *log, uint3
         survey->asked[survey->n++] = (struct zn_survey_answer){.name = own->name, .status = own};
     if (rc == 0)
         rc = zn_diagnose(survey, log, health);
-    for (size_t i = 0; i < survey->n; i++)
+    for (size_t i = 0; i < survey->n; i++) {
+        if (rc == 0)
+            zn_findings_keep_status(*health, survey->asked[i].name, &round->queries[i].status);
         zmqnet_status_free(&round->queries[i].status);
+    }
+    if (rc == 0 && own)
+        zn_findings_keep_status(*health, own->name, &own);
     zmqnet_peers_free(&peers);
     zmqnet_status_free(&own);
     return rc;

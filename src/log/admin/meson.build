@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'backlog.c': ['cold'],
   'diagnosis.c': ['cold'],
   'findings.c': ['cold'],
   'health.c': ['cold'],

@@ -16,6 +16,7 @@
 
 #include "base/limits.h"
 #include "base/parse.h"
+#include "mesh/wire/function_quota.h"
 #include "mesh/wire/limits.h"
 #include "mesh/wire/protobuf.h"
 #include "mesh/wire/schema.h"
@@ -39,16 +40,23 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 #define STRING_MAX_CHANGE 0
 #define STRING_MAX_ROLE 0
 #define STRING_MAX_MEMBERS 0
+#define STRING_MAX_FUNCTIONS 0
 
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
 static size_t status_size_max(const zmqnet_status *s)
 {
     size_t members_n = 0;
-    for (size_t i = 0; i < s->logs_n; i++)
+    size_t functions_n = 0;
+    for (size_t i = 0; i < s->logs_n; i++) {
         members_n += s->logs[i].members_n;
+        functions_n += s->logs[i].functions_n;
+    }
+    if (functions_n > ZN_STATUS_FUNCTIONS_MAX)
+        functions_n = ZN_STATUS_FUNCTIONS_MAX;
     return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
            s->logs_n * (2 * sizeof *s->logs + STRINGS_MAX(ZN_LOG_FIELDS)) +
            members_n * (2 * sizeof *s->logs->members + STRINGS_MAX(ZN_MEMBER_FIELDS)) +
+           functions_n * (2 * sizeof *s->logs->functions + STRINGS_MAX(ZN_FUNCTION_FIELDS)) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
            s->heard_n * (2 * sizeof *s->heard + ZN_NAME_MAX + 2 * s->peers_n) +
@@ -116,6 +124,7 @@ static __attribute__((noinline)) void put_status_text(struct zn_out *o, unsigned
 #define PUT_CONNECTIONS(number, member) zn_proto_put_bytes(o, number, m->member, 2 * connections_n)
 #define PUT_LIST(number, member) put_##member(o, number, m->member, m->member##_n)
 #define PUT_MEMBERS PUT_LIST
+#define PUT_FUNCTIONS(number, member) put_functions(o, number, m, quota)
 #define PUT_HEARD(number, member) put_heard(o, number, m->member, m->member##_n, m->peers_n)
 #define PUT_MESSAGE(number, member) put_##member(o, number, m->member, m->member != NULL)
 
@@ -153,7 +162,35 @@ WRITER(peers, struct zmqnet_peer_status, ZN_PEER_FIELDS)
 WRITER(counters, struct zmqnet_counter, ZN_COUNTER_FIELDS)
 WRITER(steps, struct zmqnet_step, ZN_STEP_FIELDS)
 WRITER(members, struct zmqnet_raft_member, ZN_MEMBER_FIELDS)
-WRITER(logs, struct zmqnet_raft_status, ZN_LOG_FIELDS)
+
+static __attribute__((cold)) void put_functions(struct zn_out *o, unsigned number,
+                                                const struct zmqnet_raft_status *log,
+                                                struct zn_function_quota *quota)
+{
+    for (size_t i = 0; i < log->functions_n; i++) {
+        struct zmqnet_function_status function = log->functions[i];
+        const struct zmqnet_function_status *m = &function;
+        if (!zn_function_quota_take(quota, m))
+            continue;
+        /* The name of stored work may come from an import, and a decoder accepts only UTF-8. */
+        if (!zn_utf8_valid(m->name, strlen(m->name)))
+            function.name = "?";
+        PUT_INSIDE(number, ZN_FUNCTION_FIELDS)
+    }
+}
+
+static __attribute__((cold)) void put_logs(struct zn_out *o, unsigned number,
+                                           const struct zmqnet_raft_status *all, size_t n)
+{
+    struct zn_function_quota quotas[ZN_RAFT_LOGS_MAX];
+    zn_function_quota_share(all, n, quotas);
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_raft_status *m = &all[i];
+        struct zn_function_quota *quota = &quotas[i];
+        PUT_INSIDE(number, ZN_LOG_FIELDS)
+    }
+}
+
 WRITER(status_fields, zmqnet_status, ZN_STATUS_FIELDS)
 
 #undef PUT_VARINT
@@ -206,7 +243,8 @@ size_t zn_wire_begin_body(size_t n, uint8_t *out)
 /* Enough for all strings of the largest message. */
 #define TEXTS_MAX                                                                                  \
     (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1) + MEMBERS_MAX * (ZN_NAME_MAX + 1) +               \
-     ZN_RAFT_LOGS_MAX * STRINGS_MAX(ZN_LOG_FIELDS))
+     ZN_RAFT_LOGS_MAX * STRINGS_MAX(ZN_LOG_FIELDS) +                                               \
+     ZN_STATUS_FUNCTIONS_MAX * (STRINGS_MAX(ZN_FUNCTION_FIELDS) + 2))
 
 /* Unused parts of the arrays are never touched. */
 struct zn_decoder {
@@ -219,12 +257,14 @@ struct zn_decoder {
     enum zn_refusal error; /* the first one */
     long fields_left;      /* below 0: decoding has stopped */
     size_t texts_n;
+    size_t functions_n;         /* of all logs */
     size_t heard_connections_n; /* of each struct zmqnet_heard */
     struct zn_span body;
     struct zn_msg *msg;
     struct zmqnet_delivery deliveries[ZN_REPLICAS_MAX];
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
     struct zmqnet_raft_member members[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
+    struct zmqnet_function_status functions[ZN_STATUS_FUNCTIONS_MAX];
     struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
     struct zmqnet_counter counters[ZN_STATUS_COUNTERS_MAX];
     struct zmqnet_heard heard[ZN_REPLICAS_MAX];
@@ -358,6 +398,8 @@ static __attribute__((noinline)) struct zn_span take_status_bytes(struct zn_span
 #define READ_LIST(number, member) READ_BYTES(number, read_##member(d, zn_proto_take_bytes(&in)))
 #define READ_MEMBERS(number, member)                                                               \
     READ_BYTES(number, read_members(d, zn_proto_take_bytes(&in), m))
+#define READ_FUNCTIONS(number, member)                                                             \
+    READ_BYTES(number, read_functions(d, zn_proto_take_bytes(&in), m))
 #define READ_HEARD READ_LIST
 #define READ_MESSAGE READ_LIST
 
@@ -370,6 +412,7 @@ static_assert(ZN_MESSAGE_FIELDS_MAX >
                        ZN_STATUS_COUNTERS_MAX * COUNT(ZN_COUNTER_FIELDS) +
                        ZN_STEPS_MAX * COUNT(ZN_STEP_FIELDS) +
                        ZN_RAFT_LOGS_MAX * COUNT(ZN_LOG_FIELDS) +
+                       ZN_STATUS_FUNCTIONS_MAX * COUNT(ZN_FUNCTION_FIELDS) +
                        MEMBERS_MAX * COUNT(ZN_MEMBER_FIELDS)),
               "twice what a message has if it has everything");
 
@@ -390,6 +433,17 @@ static void read_members(struct zn_decoder *d, struct zn_span in, struct zmqnet_
     log->members = all;
     *m = (struct zmqnet_raft_member){.name = ""};
     READ_ALL(ZN_MEMBER_FIELDS)
+}
+
+/* The rows of one log are adjacent in the shared array, because logs are read one at a time. */
+static void read_functions(struct zn_decoder *d, struct zn_span in, struct zmqnet_raft_status *log)
+{
+    struct zmqnet_function_status *m =
+        &d->functions[next_index(d, &d->functions_n, ZN_STATUS_FUNCTIONS_MAX)];
+    if (log->functions_n++ == 0)
+        log->functions = m;
+    *m = (struct zmqnet_function_status){.kind = "", .name = ""};
+    READ_ALL(ZN_FUNCTION_FIELDS)
 }
 
 /* Reads one element of a list in the status. The variadic arguments are its non-zero defaults. */
@@ -507,6 +561,7 @@ enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, 
     d->error = ZN_REFUSED_NOT;
     d->fields_left = ZN_MESSAGE_FIELDS_MAX;
     d->texts_n = 0;
+    d->functions_n = 0;
     d->body = (struct zn_span){0};
     d->msg = msg;
     msg->deliveries = d->deliveries;

@@ -10,10 +10,12 @@
 
 /* The most counters in a status. */
 #define ZN_STATUS_COUNTERS_MAX 256
+/* The most rows about functions in a status, of all its logs together. */
+#define ZN_STATUS_FUNCTIONS_MAX 2048
 /* The most trace steps in a status. */
 #define ZN_STEPS_MAX 512
 /* The most fields that are decoded from one message, including its nested messages. */
-#define ZN_MESSAGE_FIELDS_MAX 98304
+#define ZN_MESSAGE_FIELDS_MAX 163840
 /* The longest encoding of a delivery in a receipt, without its reply. */
 #define ZN_DELIVERY_HEAD_MAX 128
 /* Between replicas, a body longer than this travels in chunks, to avoid head-of-line blocking. */

@@ -2,5 +2,6 @@
 # src/meson.build explains the tags.
 sources = {
   'codec.c': [],
+  'function_quota.c': ['cold'],
   'log_protocol.c': [],
 }

@@ -18,7 +18,7 @@
  * 1. Add a documented member at the end of the struct in include/zmqnet.h. This also applies to a
  *    field about shards, because struct zmqnet_raft_shards never grows.
  * 2. Add a row with the next number at the end of the table below.
- * 3. Add the field to LogView or LogMember in proto/zmqnet.proto.
+ * 3. Add the field to LogView, LogMember or LogFunction in proto/zmqnet.proto.
  * 4. Set the member in src/log/group/status.c, and for a sharded log in src/log/host/shards/.
  * 5. If the field has a metric, list the metric in docs/reference/metrics.md.
  * 6. Add the field to wire_driver.c and test_wire_random.c in tests/unit/mesh/wire/.
@@ -37,6 +37,7 @@
  * NAMES    up to ZN_NAME_LIST_MAX    a string          1 unless it is empty
  * LONG_TEXT up to ZN_SHARDS_MAX      a string
  * MEMBERS  an array, and `member`_n  an array
+ * FUNCTIONS  likewise
  */
 #ifndef ZN_MESH_WIRE_STATUS_FIELDS_H
 #define ZN_MESH_WIRE_STATUS_FIELDS_H
@@ -216,7 +217,13 @@
     /* Why the last scheduled backup has failed, or "". */                                         \
     X(NAMES, 72, backup_error, "backup_error", NULL, NULL)                                         \
     /* The seconds for which a slow transaction has been running, until it counts as stuck. */     \
-    X(NUMBER, 73, executing_s, "executing_s", NULL, NULL)
+    X(NUMBER, 73, executing_s, "executing_s", NULL, NULL)                                          \
+    /* The log uses the service core, which provides timers, tasks and idempotency keys. */        \
+    X(BOOL, 74, uses_core, "uses_core", NULL, NULL)                                                \
+    /* This replica of the service runs no timers and no tasks. */                                 \
+    X(BOOL, 75, paused, "paused", NULL, NULL)                                                      \
+    /* The service's commands, queries and tasks, and its stored work. */                          \
+    X(FUNCTIONS, 76, functions, "functions", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \
@@ -233,6 +240,42 @@
     /* Leader only: the offset of the member's clock if it is above 5 s, otherwise 0. */           \
     X(NUMBER, 6, clock_skew_s, "clock_skew_s", "log_member_clock_skew_seconds",                    \
       "At the leader: how far a member's clock is from the majority's, or 0 if it is close.")
+
+/* struct zmqnet_function_status */
+#define ZN_FUNCTION_FIELDS(X)                                                                      \
+    /* One of "command", "query", "timer", "periodic" and "task". */                               \
+    X(NAME, 1, kind, "kind", NULL, NULL)                                                           \
+    /* The name of the function. */                                                                \
+    X(NAMES, 2, name, "name", NULL, NULL)                                                          \
+    X(NUMBER, 3, calls, "calls", "service_calls_total",                                            \
+      "Runs of a command, a query or a task at this replica.")                                     \
+    X(NUMBER, 4, refusals, "refusals", "service_refusals_total",                                   \
+      "Runs that ended with a refusal.")                                                           \
+    X(NUMBER, 5, failures, "failures", "service_failures_total", "Runs that failed.")              \
+    X(NUMBER, 6, duration_us, "duration_us", "service_seconds_total",                              \
+      "Time that the runs have taken.")                                                            \
+    X(NUMBER, 7, pending, "pending", "service_work_pending",                                       \
+      "Timers or tasks that wait for their next attempt.")                                         \
+    X(NUMBER, 8, due, "due", "service_work_due", "Pending timers or tasks whose time has come.")   \
+    X(NUMBER, 9, running, "running", "service_work_running", "Timers or tasks that are running.")  \
+    X(NUMBER, 10, failing, "failing", "service_work_failing",                                      \
+      "Timers or tasks that keep failing, and are still retried.")                                 \
+    X(NUMBER, 11, waiting, "waiting", "service_work_waiting",                                      \
+      "Pending timers or tasks that this release cannot read or run.")                             \
+    X(NUMBER, 12, suspended, "suspended", "service_work_suspended",                                \
+      "Timers or tasks that wait for an operator.")                                                \
+    X(NUMBER, 13, late_us, "late_us", "service_work_late_seconds",                                 \
+      "For how long the oldest pending timer or task has been due.")                               \
+    X(NUMBER, 14, overdue, "overdue", "service_work_overdue",                                      \
+      "Attempts of a task at this replica that are still alive after their timeout.")
+
+/* Whether the function's stored work fails, and will keep failing until somebody acts. A periodic
+ * command is never suspended, so nothing else would call for a person. */
+static inline bool zn_function_needs_person(const struct zmqnet_function_status *function)
+{
+    return function->suspended > 0 ||
+           (function->failing > 0 && strcmp(function->kind, "periodic") == 0);
+}
 
 static inline void zn_status_default_string(const char **field)
 {

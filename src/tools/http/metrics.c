@@ -62,6 +62,7 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
 #define GAUGE_NAMES(value) ((value)[0] != '\0')
 #define GAUGE_LONG_TEXT(value) 0
 #define GAUGE_MEMBERS(value) 0
+#define GAUGE_FUNCTIONS(value) 0
 #define GAUGE_VALUE(type, number, member, ...) GAUGE_##type(from->member),
 #define GAUGE_ROW(type, number, member, key, metric, help) {key, metric, help},
 
@@ -73,6 +74,7 @@ struct gauge {
 
 static const struct gauge log_gauges[] = {ZN_LOG_FIELDS(GAUGE_ROW)};
 static const struct gauge member_gauges[] = {ZN_MEMBER_FIELDS(GAUGE_ROW)};
+static const struct gauge function_gauges[] = {ZN_FUNCTION_FIELDS(GAUGE_ROW)};
 
 /* Prometheus wants times in seconds. */
 static double in_base_unit(const struct gauge *gauge, double value)
@@ -91,6 +93,18 @@ static double member_value(const struct zmqnet_raft_member *from, size_t row)
 {
     const double values[] = {ZN_MEMBER_FIELDS(GAUGE_VALUE)};
     return in_base_unit(&member_gauges[row], values[row]);
+}
+
+static double function_value(const struct zmqnet_function_status *from, size_t row)
+{
+    const double values[] = {ZN_FUNCTION_FIELDS(GAUGE_VALUE)};
+    return in_base_unit(&function_gauges[row], values[row]);
+}
+
+static bool is_counter(const char *metric)
+{
+    size_t n = strlen(metric);
+    return n >= 6 && strcmp(metric + n - 6, "_total") == 0;
 }
 
 /* No metric has a label for the shard: there may be a thousand. */
@@ -150,6 +164,70 @@ static void member_metrics(const zmqnet_status *s, struct zn_text *out)
     }
 }
 
+/* ---- services ---- */
+
+/* Unlike the name of a replica or a log, the name of a function may contain any character. */
+static void escape_label(struct zn_text *out, const char *value)
+{
+    while (*value != '\0') {
+        int plain_n = (int)strcspn(value, "\\\"\n");
+        zn_text_printf(out, "%.*s", plain_n, value);
+        value += plain_n;
+        if (*value == '\0')
+            break;
+        zn_text_printf(out, "\\%c", *value == '\n' ? 'n' : *value);
+        value++;
+    }
+}
+
+/* The counters are about runs, and the other metrics about stored work. A task has both. */
+static bool has_metric(const struct zmqnet_function_status *function, const struct gauge *gauge)
+{
+    if (strcmp(function->kind, "task") == 0)
+        return true;
+    if (strcmp(function->kind, "command") == 0 || strcmp(function->kind, "query") == 0)
+        return is_counter(gauge->metric);
+    return !is_counter(gauge->metric) && strcmp(gauge->field, "overdue") != 0;
+}
+
+static void function_samples(const struct zmqnet_raft_status *log, size_t row, struct zn_text *out)
+{
+    for (size_t i = 0; i < log->functions_n; i++) {
+        const struct zmqnet_function_status *function = &log->functions[i];
+        if (!has_metric(function, &function_gauges[row]))
+            continue;
+        zn_text_printf(out, "zmqnet_%s{log=\"%s\",kind=\"%s\",call=\"", function_gauges[row].metric,
+                       log->name, function->kind);
+        escape_label(out, function->name);
+        zn_text_printf(out, "\"} %.15g\n", function_value(function, row));
+    }
+}
+
+static void service_metrics(const zmqnet_status *s, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *end = s->logs + s->logs_n;
+    bool has_service = false;
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+        has_service |= log->uses_core;
+    if (!has_service)
+        return;
+    for (size_t row = 0; row < sizeof function_gauges / sizeof *function_gauges; row++) {
+        const struct gauge *gauge = &function_gauges[row];
+        if (gauge->metric == NULL)
+            continue;
+        metadata(out, gauge->metric, is_counter(gauge->metric) ? "counter" : "gauge", gauge->help);
+        for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+            function_samples(log, row, out);
+    }
+    metadata(out, "service_paused", "gauge",
+             "Whether this replica was opened with timers and tasks paused.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+        if (log->uses_core)
+            zn_text_printf(out, "zmqnet_service_paused{log=\"%s\"} %d\n", log->name, log->paused);
+}
+
+/* ---- a status ---- */
+
 void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
 {
     metadata(out, "build_info", "gauge", "The version of this replica, as a label.");
@@ -176,6 +254,7 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
     if (s->logs_n > 0) {
         log_metrics(s, out);
         member_metrics(s, out);
+        service_metrics(s, out);
     }
 
     for (size_t i = 0; i < s->counters_n; i++) {
@@ -264,8 +343,6 @@ void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *s, struct zn_
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out)
 {
     const char *name = number->name;
-    size_t n = strlen(name);
-    bool is_counter = n >= 6 && strcmp(name + n - 6, "_total") == 0;
     zn_text_printf(out, "# HELP %s %s\n# TYPE %s %s\n%s %.15g\n", name, number->help, name,
-                   is_counter ? "counter" : "gauge", name, number->value);
+                   is_counter(name) ? "counter" : "gauge", name, number->value);
 }

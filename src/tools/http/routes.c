@@ -108,16 +108,28 @@ static int put_health(struct zmqnet_http *h, void (*put)(const zmqnet_health *, 
     return rc;
 }
 
-static enum MHD_Result handle_health(struct zn_http_exchange *x)
+static enum MHD_Result respond_from_health(struct zn_http_exchange *x,
+                                           void (*put)(const zmqnet_health *, struct zn_text *))
 {
     struct zn_text text = {0};
     zn_json_add(&text, "{'v':1");
-    int rc = put_health(x->http, zn_health_json, &text);
+    int rc = put_health(x->http, put, &text);
     zn_json_add(&text, "}\n");
     if (rc == 0)
         return zn_http_respond(x, MHD_HTTP_OK, "application/json", &text);
     zn_text_free(&text);
     return zn_http_respond_line(x, zn_http_status_of(rc), zmqnet_error_text(rc));
+}
+
+static enum MHD_Result handle_health(struct zn_http_exchange *x)
+{
+    return respond_from_health(x, zn_health_json);
+}
+
+/* Each replica counts only its own runs, and the health report has already asked all of them. */
+static enum MHD_Result handle_services(struct zn_http_exchange *x)
+{
+    return respond_from_health(x, zn_services_json);
 }
 
 static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
@@ -153,6 +165,7 @@ static const struct zn_http_route routes[] = {
     {"/send", "POST", .handler = zn_http_handle_send},
     {"/status", "GET", .handler = handle_status, .needs_status = true},
     {"/health", "GET", .handler = handle_health},
+    {"/services", "GET", .handler = handle_services},
     {"/events", "GET", .handler = handle_events},
     {"/metrics", "GET", .handler = handle_metrics, .needs_status = true},
     {"/livez", "GET", .handler = handle_livez, .needs_status = true, .is_public = true},

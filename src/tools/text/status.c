@@ -24,6 +24,7 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
 #define JSON_CHANGE(key, value) JSON_NAME(key, zmqnet_change_text(value))
 #define JSON_ROLE(key, value) JSON_NAME(key, zmqnet_role_name(value))
 #define JSON_MEMBERS(key, value) members_json(key, value, from->members_n, out)
+#define JSON_FUNCTIONS(key, value) functions_json(key, value, from->functions_n, out)
 
 static void members_json(const char *key, const struct zmqnet_raft_member *members, size_t n,
                          struct zn_text *out)
@@ -33,6 +34,19 @@ static void members_json(const char *key, const struct zmqnet_raft_member *membe
         const struct zmqnet_raft_member *from = &members[i];
         zn_json_add(out, "{");
         ZN_MEMBER_FIELDS(JSON)
+        zn_json_add(out, "}");
+    }
+    zn_json_add(out, "]");
+}
+
+static void functions_json(const char *key, const struct zmqnet_function_status *functions,
+                           size_t n, struct zn_text *out)
+{
+    zn_json_add(out, "%s:[", key);
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_function_status *from = &functions[i];
+        zn_json_add(out, "{");
+        ZN_FUNCTION_FIELDS(JSON)
         zn_json_add(out, "}");
     }
     zn_json_add(out, "]");
@@ -81,6 +95,29 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
     zn_json_add(out, "},'logs':[");
     for (size_t i = 0; i < s->logs_n; i++)
         log_json(&s->logs[i], out);
+    zn_json_add(out, "]");
+}
+
+void zn_services_json(const zmqnet_health *health, struct zn_text *out)
+{
+    zn_json_add(out, "'replicas':[");
+    for (size_t i = 0; i < health->members_n; i++) {
+        const zmqnet_status *s = zmqnet_health_member(health, i)->status;
+        if (s == NULL)
+            continue;
+        zn_json_add(out, "{'name':%s,'incarnation':'%016jx','uptime_us':%ju,'services':[", s->name,
+                    s->incarnation, s->uptime_us);
+        for (size_t k = 0; k < s->logs_n; k++) {
+            const struct zmqnet_raft_status *log = &s->logs[k];
+            if (!log->uses_core)
+                continue;
+            zn_json_add(out, "{'name':%s,'leader':%s,'paused':%hhd", log->name, log->leader,
+                        log->paused);
+            functions_json("functions", log->functions, log->functions_n, out);
+            zn_json_add(out, "}");
+        }
+        zn_json_add(out, "]}");
+    }
     zn_json_add(out, "]");
 }
 

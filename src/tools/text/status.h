@@ -12,5 +12,7 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status);
 void zn_status_json(const zmqnet_status *status, struct zn_text *out);
 /* Adds a health report to an open JSON object. */
 void zn_health_json(const zmqnet_health *health, struct zn_text *out);
+/* Adds to an open JSON object the services of each replica that answered the report. */
+void zn_services_json(const zmqnet_health *health, struct zn_text *out);
 
 #endif

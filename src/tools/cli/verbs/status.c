@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * `zmqnet status`: the health report, and the facts behind it. The exit code is 0 only if the
- * verdict is "healthy".
+ * verdict is "healthy", or if only timers and tasks have problems, which a deploy may cure.
  *
  * With -n: the view of one replica, a row for each replica of its peers file. Exit 3: a majority is
  * up; 4: no majority is up; 5: the replica was reached and did not answer; 6: the replica was not
@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "log/admin/diagnosis.h"
+#include "log/admin/findings.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
 #include "tools/cli/views/log.h"
@@ -149,7 +150,7 @@ static int status_of_one(const struct zn_views *v, const zmqnet_health *health)
     zn_output_text(&out);
     if (view->up * 2 <= view->status->peers_n)
         return ZN_EXIT_NO_QUORUM;
-    return health->verdict == ZMQNET_VERDICT_HEALTHY ? 0 : ZN_EXIT_DEGRADED;
+    return zn_findings_allow_deploy(health) ? 0 : ZN_EXIT_DEGRADED;
 }
 
 /* ---- all views ---- */
@@ -218,7 +219,7 @@ static int status_of_all(const struct zn_views *v, const zmqnet_health *health)
     zn_output_text(&out);
     if (zn_set_is_empty(&m.majority))
         return ZN_EXIT_NO_QUORUM;
-    return health->verdict == ZMQNET_VERDICT_HEALTHY ? 0 : ZN_EXIT_DEGRADED;
+    return zn_findings_allow_deploy(health) ? 0 : ZN_EXIT_DEGRADED;
 }
 
 int zn_cmd_status(const struct zn_options *o)

@@ -12,6 +12,7 @@
 
 #include "base/units.h"
 #include "log/admin/diagnosis.h"
+#include "log/admin/findings.h"
 #include "log/admin/limits.h"
 #include "mesh/wire/status_fields.h"
 
@@ -167,6 +168,91 @@ TEST(learners_are_no_lost_majority)
         c.logs[i][0].recovering = true;
     }
     assert_string_equal(diagnose(NULL), "no_leader");
+    end();
+}
+
+static void set_functions(int machine, const struct zmqnet_function_status *functions, size_t n)
+{
+    c.logs[machine][0].uses_core = true;
+    c.logs[machine][0].functions = functions;
+    c.logs[machine][0].functions_n = n;
+}
+
+static const char *first_remedy(void) { return zmqnet_health_problem(c.health, 0)->remedy; }
+
+TEST(failing_work_needs_a_person_if_it_is_suspended_or_periodic)
+{
+    struct zmqnet_function_status function = {.kind = "task", .name = "charge", .pending = 9};
+    begin(3, 1);
+    for (int i = ALPHA; i <= CHARLIE; i++)
+        set_functions(i, &function, 1);
+    assert_string_equal(diagnose(NULL), "");
+    function.failing = 2;
+    assert_string_equal(diagnose(NULL), "work_failing");
+    assert_non_null(strstr(first_remedy(), "2 (task charge)"));
+    function.kind = "periodic";
+    assert_string_equal(diagnose(NULL), "work_failing!");
+    function = (struct zmqnet_function_status){.kind = "timer", .name = "ring", .suspended = 1};
+    assert_string_equal(diagnose(NULL), "work_failing!");
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_DEGRADED);
+    assert_true(zn_findings_allow_deploy(c.health));
+    stop_machine(CHARLIE, 1);
+    assert_string_equal(diagnose(NULL), "machine_down work_failing!");
+    assert_false(zn_findings_allow_deploy(c.health));
+    end();
+}
+
+TEST(stored_work_is_judged_by_the_leader_and_attempts_by_each_machine)
+{
+    struct zmqnet_function_status function = {
+        .kind = "task", .name = "charge", .failing = 1, .waiting = 1, .overdue = 1};
+    begin(3, 1);
+    set_functions(BRAVO, &function, 1);
+    assert_string_equal(diagnose(NULL), "task_overdue");
+    assert_string_equal(zmqnet_health_problem(c.health, 0)->machine, "bravo");
+    set_functions(ALPHA, &function, 1);
+    assert_string_equal(diagnose(NULL), "work_failing task_overdue task_overdue work_waiting");
+    assert_true(zn_findings_allow_deploy(c.health));
+    function.failing = function.overdue = 0;
+    assert_string_equal(diagnose(NULL), "work_waiting");
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_HEALTHY);
+
+    function.failing = 1;
+    stop_machine(ALPHA, 1);
+    assert_string_equal(diagnose(NULL), "no_leader machine_down! work_failing");
+    end();
+}
+
+TEST(long_names_of_functions_do_not_displace_the_remedy)
+{
+    static struct zmqnet_function_status functions[10];
+    static char name[256], log[ZN_NAME_MAX + 1];
+    memset(name, 'f', sizeof name - 1);
+    memset(log, 'l', sizeof log - 1);
+    for (size_t i = 0; i < 10; i++)
+        functions[i] = (struct zmqnet_function_status){.kind = "periodic",
+                                                       .name = name,
+                                                       .failing = UINT64_MAX / 2 + 1,
+                                                       .suspended = UINT64_MAX};
+    begin(1, 1);
+    c.logs[ALPHA][0].name = log;
+    set_functions(ALPHA, functions, 10);
+    assert_string_equal(diagnose(NULL), "work_failing!");
+    assert_non_null(strstr(first_remedy(), " --all"));
+    end();
+}
+
+TEST(the_time_of_a_service_is_reset_and_not_restored)
+{
+    begin(1, 1);
+    c.logs[ALPHA][0].time_ahead_s = ZN_HEALTH_PATIENCE_S - 1;
+    assert_string_equal(diagnose(NULL), "time_stopped");
+    assert_null(strstr(first_remedy(), "reset-clock"));
+    set_functions(ALPHA, NULL, 0);
+    c.logs[ALPHA][0].time_ahead_s = ZN_HEALTH_PATIENCE_S;
+    assert_string_equal(diagnose(NULL), "time_stopped!");
+    assert_non_null(strstr(first_remedy(), "zmqnet reset-clock"));
+    assert_null(strstr(first_remedy(), "backup"));
     end();
 }
 

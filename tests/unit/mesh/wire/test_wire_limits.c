@@ -99,6 +99,72 @@ TEST(lists_have_limits)
     }
 }
 
+/* The limit is for all logs together. */
+TEST(functions_have_a_limit)
+{
+    for (unsigned above = 0; above < 2; above++) {
+        struct buf view = {0}, b = {0};
+        for (unsigned i = 0; i < 2; i++) {
+            struct buf log = {0};
+            for (size_t k = 0; k < ZN_STATUS_FUNCTIONS_MAX / 2 + i * above; k++)
+                put_hex(&log, "e204021801"); /* functions{calls:1} */
+            put_buf(&view, 9, &log);
+        }
+        put_buf(&b, 23, &view);
+        expect(&b, above ? ZN_REFUSED_over_limit : ZN_REFUSED_NOT);
+    }
+}
+
+TEST(the_name_of_a_function_has_a_limit)
+{
+    for (unsigned above = 0; above < 2; above++) {
+        struct buf function = {0}, log = {0}, view = {0}, b = {0};
+        put_letters(&function, 2, 255 + above);
+        put_buf(&log, 76, &function);
+        put_buf(&view, 9, &log);
+        put_buf(&b, 23, &view);
+        expect(&b, above ? ZN_REFUSED_over_limit : ZN_REFUSED_NOT);
+    }
+}
+
+TEST(a_status_with_too_many_functions_keeps_their_problems)
+{
+    enum { N = ZN_STATUS_FUNCTIONS_MAX + 10 };
+    static struct zmqnet_function_status idle[N], failing[N];
+    for (size_t i = 0; i < N; i++) {
+        idle[i] = (struct zmqnet_function_status){.kind = "command", .name = "idle"};
+        failing[i] = (struct zmqnet_function_status){.kind = "task", .name = "f", .failing = 1};
+    }
+    idle[N - 4].pending = idle[N - 3].waiting = idle[N - 2].overdue = idle[N - 1].failing = 1;
+    failing[N - 1].suspended = 1;
+    struct zmqnet_raft_status logs[] = {{.functions = idle, .functions_n = N},
+                                        {.functions = failing, .functions_n = N}};
+
+    zmqnet_status *copy = zn_status_copy(&(zmqnet_status){.logs = logs, .logs_n = 1});
+    assert_int_equal(copy->logs[0].functions_n, ZN_STATUS_FUNCTIONS_MAX);
+    const struct zmqnet_function_status *end = copy->logs[0].functions + ZN_STATUS_FUNCTIONS_MAX;
+    assert_true(end[-4].pending && end[-3].waiting && end[-2].overdue && end[-1].failing);
+    free(copy);
+
+    /* Even a log that could fill the status with its problems leaves room for the other log's. */
+    copy = zn_status_copy(&(zmqnet_status){.logs = logs, .logs_n = 2});
+    assert_int_equal(copy->logs[0].functions_n, 2);
+    assert_true(copy->logs[0].functions[0].overdue && copy->logs[0].functions[1].failing);
+    assert_int_equal(copy->logs[1].functions_n, ZN_STATUS_FUNCTIONS_MAX - 2);
+    assert_true(copy->logs[1].functions[ZN_STATUS_FUNCTIONS_MAX - 3].suspended);
+    free(copy);
+}
+
+TEST(a_function_whose_name_is_not_text_does_not_spoil_the_status)
+{
+    struct zmqnet_function_status function = {.kind = "timer", .name = "caf\xe9", .waiting = 1};
+    struct zmqnet_raft_status log = {.functions = &function, .functions_n = 1};
+    zmqnet_status *copy = zn_status_copy(&(zmqnet_status){.logs = &log, .logs_n = 1});
+    assert_string_equal(copy->logs[0].functions[0].name, "?");
+    assert_int_equal(copy->logs[0].functions[0].waiting, 1);
+    free(copy);
+}
+
 /* Two bytes for each replica; in a status for each of its peers. What a connection's numbers mean
  * is not looked at: a later version may know more of them. */
 TEST(connections_are_pairs_of_bytes)
@@ -256,7 +322,7 @@ TEST(a_large_body_is_copied_once)
 
 TEST(packing_costs_no_malloc)
 {
-    static uint8_t out[2u << 20];
+    static uint8_t out[4u << 20];
     struct zn_blob *body = blob("body");
     struct zn_msg msg;
     widest(&msg, ZN_SINGLE, ZN_REPLY, body);

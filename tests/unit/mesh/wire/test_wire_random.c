@@ -24,7 +24,8 @@
 #define SEED 20240301u
 #define BODY_MAX 5000u
 #define ROUNDS 6000
-#define FRAME_MAX (1u << 20)
+#define FRAME_MAX (2u << 20)
+#define FUNCTIONS_MAX (ZN_STATUS_FUNCTIONS_MAX / ZN_RAFT_LOGS_MAX) /* of one log */
 
 typedef Zmqnet__Wire__Body Body;
 
@@ -137,6 +138,7 @@ static void want_text(const char *s, size_t max)
 
 static void want_status(const Zmqnet__Wire__StatusView *v)
 {
+    size_t functions_n = 0;
     want_text(v->name, ZN_NAME_MAX);
     want_text(v->unlisted, ZN_NAME_LIST_MAX);
     want(v->n_peers <= ZN_REPLICAS_MAX && v->n_counters <= ZN_STATUS_COUNTERS_MAX,
@@ -168,7 +170,13 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->unrelated, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->blocker, ZN_SHARDS_MAX);
         want_text(v->logs[i]->backup_error, ZN_NAME_LIST_MAX);
+        functions_n += v->logs[i]->n_functions;
+        for (size_t k = 0; k < v->logs[i]->n_functions; k++) {
+            want_text(v->logs[i]->functions[k]->kind, ZN_NAME_MAX);
+            want_text(v->logs[i]->functions[k]->name, ZN_NAME_LIST_MAX);
+        }
     }
+    want(functions_n <= ZN_STATUS_FUNCTIONS_MAX, ZN_REFUSED_over_limit);
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
         want_text(v->peers[i]->endpoint, ZN_ENDPOINT_MAX);
@@ -218,6 +226,8 @@ static struct {
     Zmqnet__Wire__LogView logs[ZN_RAFT_LOGS_MAX], *logs_at[ZN_RAFT_LOGS_MAX];
     Zmqnet__Wire__LogMember members[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
     Zmqnet__Wire__LogMember *members_at[ZN_RAFT_LOGS_MAX][ZN_RAFT_MEMBERS_MAX];
+    Zmqnet__Wire__LogFunction functions[ZN_RAFT_LOGS_MAX][FUNCTIONS_MAX];
+    Zmqnet__Wire__LogFunction *functions_at[ZN_RAFT_LOGS_MAX][FUNCTIONS_MAX];
     Zmqnet__Wire__StatusPeer peers[ZN_REPLICAS_MAX], *peers_at[ZN_REPLICAS_MAX];
     Zmqnet__Wire__Counter counters[ZN_STATUS_COUNTERS_MAX], *counters_at[ZN_STATUS_COUNTERS_MAX];
     Zmqnet__Wire__Heard heard[ZN_REPLICAS_MAX], *heard_at[ZN_REPLICAS_MAX];
@@ -281,6 +291,25 @@ static void fill_member(Zmqnet__Wire__LogMember *to, const struct zmqnet_raft_me
     to->clock_skew_s = s->clock_skew_s;
 }
 
+static void fill_function(Zmqnet__Wire__LogFunction *to, const struct zmqnet_function_status *s)
+{
+    zmqnet__wire__log_function__init(to);
+    to->kind = text(s->kind);
+    to->name = text(s->name);
+    to->calls = s->calls;
+    to->refusals = s->refusals;
+    to->failures = s->failures;
+    to->duration_us = s->duration_us;
+    to->pending = s->pending;
+    to->due = s->due;
+    to->running = s->running;
+    to->failing = s->failing;
+    to->waiting = s->waiting;
+    to->suspended = s->suspended;
+    to->late_us = s->late_us;
+    to->overdue = s->overdue;
+}
+
 static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status *s)
 {
     zmqnet__wire__log_view__init(to);
@@ -331,6 +360,12 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->backup_overdue = s->backup_overdue;
     to->backup_error = text(s->backup_error);
     to->executing_s = s->executing_s;
+    to->uses_core = s->uses_core;
+    to->paused = s->paused;
+    to->n_functions = s->functions_n;
+    to->functions = theirs.functions_at[to - theirs.logs];
+    for (size_t i = 0; i < s->functions_n; i++)
+        fill_function(to->functions[i] = &theirs.functions[to - theirs.logs][i], &s->functions[i]);
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -541,6 +576,8 @@ static void make_bools(Body *b)
         log->short_of_space = log->short_of_space != 0;
         log->conflict = log->conflict != 0;
         log->backup_overdue = log->backup_overdue != 0;
+        log->uses_core = log->uses_core != 0;
+        log->paused = log->paused != 0;
     }
 }
 
@@ -594,9 +631,10 @@ static struct {
     struct zmqnet_step steps[ZN_STEPS_MAX];
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
+    struct zmqnet_function_status functions[FUNCTIONS_MAX];
     zmqnet_status status;
     char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 18 * ZN_RAFT_LOGS_MAX +
-               ZN_RAFT_MEMBERS_MAX][ZN_SHARDS_MAX + 1];
+               ZN_RAFT_MEMBERS_MAX + 2 * FUNCTIONS_MAX][ZN_SHARDS_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
     size_t replies_n;
@@ -727,6 +765,10 @@ static struct zmqnet_raft_status some_log(void)
         .backup_overdue = number() % 2 == 0,
         .backup_error = some_text(ZN_NAME_LIST_MAX),
         .executing_s = (uint32_t)number(),
+        .uses_core = one_in(2),
+        .paused = one_in(2),
+        .functions_n = some_length(FUNCTIONS_MAX),
+        .functions = ours.functions,
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),
@@ -800,6 +842,23 @@ static const zmqnet_status *some_status(void)
             .catch_up_percent = (uint32_t)number(),
             .catch_up_eta_s = (uint32_t)number(),
             .clock_skew_s = (uint32_t)number(),
+        };
+    for (size_t i = 0; i < FUNCTIONS_MAX; i++)
+        ours.functions[i] = (struct zmqnet_function_status){
+            .kind = some_text(ZN_NAME_MAX),
+            .name = some_text(ZN_NAME_LIST_MAX),
+            .calls = number(),
+            .refusals = number(),
+            .failures = number(),
+            .duration_us = number(),
+            .pending = number(),
+            .due = number(),
+            .running = number(),
+            .failing = number(),
+            .waiting = number(),
+            .suspended = number(),
+            .late_us = number(),
+            .overdue = number(),
         };
     for (size_t i = 0; i < s->logs_n; i++)
         ours.logs[i] = some_log();

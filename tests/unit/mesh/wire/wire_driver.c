@@ -434,6 +434,8 @@ static struct zmqnet_heard heard[ZN_REPLICAS_MAX];
 static struct zmqnet_step steps[ZN_STEPS_MAX];
 static struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
 static struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
+static struct zmqnet_function_status functions[ZN_STATUS_FUNCTIONS_MAX / ZN_RAFT_LOGS_MAX];
+static char long_function[ZN_NAME_LIST_MAX + 1];
 static zmqnet_status status;
 
 void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_blob *body)
@@ -521,6 +523,10 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .backup_overdue = true,
             .backup_error = "the disk is full",
             .executing_s = UINT32_MAX,
+            .uses_core = true,
+            .paused = true,
+            .functions = functions,
+            .functions_n = sizeof functions / sizeof *functions,
             .last_index = UINT64_MAX,
             .commit_index = UINT64_MAX,
             .applied_index = UINT64_MAX,
@@ -542,6 +548,24 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
     for (size_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
         members[i] = (struct zmqnet_raft_member){long_name, ZMQNET_ROLE_LEARNER, UINT64_MAX,
                                                  99,        UINT32_MAX,          UINT32_MAX};
+    memset(long_function, 'f', ZN_NAME_LIST_MAX);
+    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++)
+        functions[i] = (struct zmqnet_function_status){
+            .kind = long_name,
+            .name = long_function,
+            .calls = UINT64_MAX - 1,
+            .refusals = UINT64_MAX - 2,
+            .failures = UINT64_MAX - 3,
+            .duration_us = UINT64_MAX - 4,
+            .pending = UINT64_MAX - 5,
+            .due = UINT64_MAX - 6,
+            .running = UINT64_MAX - 7,
+            .failing = UINT64_MAX - 8,
+            .waiting = UINT64_MAX - 9,
+            .suspended = UINT64_MAX - 10,
+            .late_us = UINT64_MAX - 11,
+            .overdue = UINT64_MAX - 12,
+        };
     for (size_t i = 0; i < ZN_STEPS_MAX; i++)
         steps[i] = (struct zmqnet_step){
             .kind = (enum zmqnet_step_kind)INT32_MAX,
