@@ -245,12 +245,15 @@ ZMQNET_API uint64_t zmqnet_peers_keys_hash(const zmqnet_peers *peers);
 /* The rights that a client's key can grant, as X(name, value, text). Each right includes the rights
  * listed before it.
  * STATUS     view the status of the mesh
- * SEND       send messages to handlers, append to a replicated log, and back up its state
- * OPERATE    make replicas reload their peers file and keys, and trace messages */
+ * READ       query and watch a replicated log
+ * SEND       send messages to handlers, and append to a replicated log
+ * OPERATE    back up a log, compare its replicas, use the tools of a service, make replicas reload
+ *            their peers file and keys, and trace messages */
 #define ZMQNET_RIGHTS(X)                                                                           \
     X(STATUS, 1, "status")                                                                         \
-    X(SEND, 2, "send")                                                                             \
-    X(OPERATE, 3, "operate")
+    X(READ, 2, "read")                                                                             \
+    X(SEND, 3, "send")                                                                             \
+    X(OPERATE, 4, "operate")
 
 enum zmqnet_right {
     ZMQNET_RIGHT_NONE = 0,
@@ -642,7 +645,7 @@ struct zmqnet_options {
     const char *via;  /* for a client, the only replica to use as coordinator, or NULL for any */
     /* The file that contains the node's secret key, or NULL. It must be set if the peers file
      * requires keys. A client may use a replica's key file, even while that replica is running, and
-     * is then granted ZMQNET_RIGHT_SEND. */
+     * is then granted ZMQNET_RIGHT_SEND, and in replicated logs ZMQNET_RIGHT_OPERATE. */
     const char *key;
     /* The address to listen on, as "ADDRESS[:PORT]", where ADDRESS is numeric or "localhost". NULL
      * selects the address in the peers file. */

@@ -431,8 +431,8 @@ struct zmqnet_raft_options {
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
     void *arg; /* passed to every callback */
 
-    /* Allow clients of the mesh to append and query. If false, clients get ZMQNET_ENOLOG, and
-     * `zmqnet backup` and `zmqnet diff` need a key with the right `operate`. */
+    /* Allow clients of the mesh to append and query. If false, clients get ZMQNET_ENOLOG.
+     * Backups and `zmqnet diff` work either way, and need a key with the right `operate`. */
     bool clients;
     /* Run all callbacks, except the snapshot callbacks, in the node's loop. This saves two context
      * switches per entry, but the callbacks in the loop must not block.
@@ -884,7 +884,7 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * ZMQNET_EPROTO      the snapshot was corrupt or had disappeared in each of three attempts
  * ZMQNET_ESTATE      the replica cannot take a snapshot or has not been started, or the existing
  *                    file is further ahead or from an unrelated log
- * ZMQNET_ESECURITY   the caller may not take backups (see options.clients)
+ * ZMQNET_ESECURITY   the client's key lacks the right `operate`
  * ZMQNET_EDEADLK     the function was called from a callback
  * Any thread, and several threads at once. Blocks for at most the timeout, plus the time for disk
  * operations. Calling zmqnet_stop() or zmqnet_close() in another thread ends the transfer, and

@@ -88,7 +88,7 @@ export interface Peers {
     /** The number of shards of the log that the option `log` selects, or 0 if it is not sharded. */
     shards: number;
     /** The replicas and clients that have public keys. `may` is set only for clients. */
-    owners: { name: string; may?: "status" | "send" | "operate"; keys: string[] }[];
+    owners: { name: string; may?: "status" | "read" | "send" | "operate"; keys: string[] }[];
 }
 
 /**

@@ -36,8 +36,9 @@ static const char *const remedies[] = {
     [ZMQNET_CAUSE_REJECTED] = "check that %s uses the same peers file, accepts messages of this "
                               "size, and has free memory",
     [ZMQNET_CAUSE_REMOVED] = "use another replica, or add %s to the peers file again",
-    [ZMQNET_CAUSE_NO_RIGHT] = "use a key that has the required right in the peers file. To list "
-                              "the rights, run: zmqnet keys show",
+    [ZMQNET_CAUSE_NO_RIGHT] = "use a key with the required right: \"read\" to query, \"send\" to "
+                              "send or append, or \"operate\" for the rest. To list the keys, run: "
+                              "zmqnet keys show",
     [ZMQNET_CAUSE_UNLISTED] = "give all replicas the same peers file, then run: zmqnet reload",
     [ZMQNET_CAUSE_MESH] =
         "check the address of %s, and that `mesh` is the same in both peers files",

@@ -14,6 +14,7 @@
 
 static char public_keys[2 + SIM_HOSTS_MAX + SIM_STEPS_MAX][ZMQNET_KEY_TEXT_MAX];
 static unsigned last_key, operator_key, batch_key;
+static enum zmqnet_right batch_right;
 
 /* ---- files ---- */
 
@@ -166,8 +167,11 @@ void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key)
 void sim_deploy_batch_key(unsigned key)
 {
     batch_key = key;
+    batch_right = ZMQNET_RIGHT_SEND;
     sim_deploy_key(sim_world.console, "batch", key);
 }
+
+void sim_deploy_batch_may_only_read(void) { batch_right = ZMQNET_RIGHT_READ; }
 
 /* ---- the peers file ---- */
 
@@ -200,8 +204,8 @@ static void write_clients(FILE *to)
     fprintf(to, ",\"clients\":[{\"name\":\"operator\",\"may\":\"operate\",\"key\":\"%s\"}",
             public_keys[operator_key]);
     if (batch_key != 0)
-        fprintf(to, ",{\"name\":\"batch\",\"may\":\"send\",\"key\":\"%s\"}",
-                public_keys[batch_key]);
+        fprintf(to, ",{\"name\":\"batch\",\"may\":\"%s\",\"key\":\"%s\"}",
+                zmqnet_right_name(batch_right), public_keys[batch_key]);
     SIM_EACH_HOST (host) {
         if (host->is_replica || !host->listing.listed)
             continue;

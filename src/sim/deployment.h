@@ -35,6 +35,8 @@ void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key);
 /* Lists the client "batch" with this key, and gives the key to the console. The key 0 removes the
  * client from the peers file. */
 void sim_deploy_batch_key(unsigned key);
+/* Lowers the right of "batch" from `send` to `read`, until its key changes. */
+void sim_deploy_batch_may_only_read(void);
 void sim_deploy_peers(struct sim_machine *to);
 /* Copies the console's file `from` to `path` on the machine `to`. */
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path);

@@ -29,7 +29,7 @@ class KeyOwner(typing.NamedTuple):
     """A replica or a client that has keys."""
 
     name: str
-    may: str  # a client's right: "status", "send" or "operate". It is "" for a replica
+    may: str  # a client's right: "status", "read", "send" or "operate"; "" for a replica
     keys: list[str]  # the public keys
 
 

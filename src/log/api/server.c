@@ -50,6 +50,7 @@ static struct zn_charge charge_for(const struct incoming *in)
         .bytes = zn_calls_scaled_bytes(in->raft->calls, ZN_SIZE_CLIENT_CALL_CHARGE) +
                  (uint32_t)in->request.body_bytes,
         .caller = in->request.caller,
+        .needed = zn_log_needed_right(in->request.operation, in->request.authority),
     };
 }
 
@@ -374,37 +375,38 @@ static int serve(const struct incoming *in)
     }
 }
 
-/* The replica that forwards a client's call has already checked the client's right. */
-static bool may_claim_authority(const struct incoming *in)
+static int refuse_right(const struct incoming *in, enum zmqnet_right needed)
 {
-    const struct zn_log_request *request = &in->request;
-    if (request->authority == ZMQNET_AUTHORITY_ORDINARY || !request->is_for_client)
-        return true;
-    if (request->authority == ZMQNET_AUTHORITY_TIMER)
-        return false;
-    return in->was_forwarded || zn_node_may_operate(in->raft->actor->node, in->token);
+    char why[ZN_LOG_TEXT_MAX];
+    snprintf(why, sizeof why,
+             "this request needs the right \"%s\". Use a key that has this right in the peers file",
+             zmqnet_right_name(needed));
+    return refuse(in, ZMQNET_ESECURITY, why);
 }
 
-/* Whoever may append can read the state anyway, so only a log without clients guards its backup.
- * Only the replica that has seen a client's key knows its right. */
+/* The mesh has already checked the rights `read` and `send` (mesh/core/recv_request.c). */
 static int authorize_and_serve(const struct incoming *in)
 {
+    const struct zn_actor *actor = in->raft->actor;
     const struct zn_log_request *request = &in->request;
-    if (zn_node_is_revoked(in->raft->actor->node, request->caller))
-        return refuse(in, ZMQNET_ESECURITY, NULL); /* through a replica that has yet to reload */
-    bool takes_clients = in->raft->actor->options->clients;
-    bool is_of_operator = request->operation >= ZN_LOG_READ_INDEX;
-    if (!is_of_operator && request->is_for_client && !takes_clients)
+    enum zmqnet_right needed = zn_log_needed_right(request->operation, request->authority);
+    if (zn_node_is_revoked(actor->node, request->caller, needed))
+        return refuse_right(in, needed); /* through a replica that has yet to reload */
+    if (request->operation < ZN_LOG_READ_INDEX && request->is_for_client &&
+        !actor->options->clients)
         return refuse(in, ZMQNET_ENOLOG,
                       "the log does not accept clients, because its program has not enabled the "
                       "option `clients`");
-    bool is_guarded = is_of_operator && !takes_clients && !in->is_own;
-    bool needs_right = request->operation == ZN_LOG_ACCEPT || is_guarded;
-    if (needs_right && !zn_node_may_operate(in->raft->actor->node, in->token))
-        return refuse(in, ZMQNET_ESECURITY, NULL);
-    if (!may_claim_authority(in))
-        return refuse(in, ZMQNET_ESECURITY, NULL);
-    if (request->authority != ZMQNET_AUTHORITY_ORDINARY && !in->raft->actor->extension)
+    if (request->authority == ZMQNET_AUTHORITY_TIMER && request->is_for_client)
+        return refuse(in, ZMQNET_ESECURITY,
+                      "no key allows a call with the authority of a timer. Use the authority 0, 1 "
+                      "or 2");
+    if (needed == ZMQNET_RIGHT_OPERATE && !in->is_own &&
+        !zn_node_may_operate(actor->node, in->token))
+        return refuse_right(in, needed);
+    /* A witness may run without the program, so it leaves this question to a member. */
+    if (request->authority != ZMQNET_AUTHORITY_ORDINARY && !actor->extension &&
+        in->raft->calls->view.keeps_state)
         return refuse(in, ZMQNET_ENOLOG, ZN_NO_EXTENSION_TEXT);
     return serve(in);
 }
@@ -491,6 +493,8 @@ static int watch(zmqnet_node *node, const struct zn_logs *logs,
         return explain(why, ZMQNET_EPROTO,
                        "a LONG_POLL message must contain a valid QUERY request. See "
                        "proto/zmqnet_log.proto for the format");
+    if (request.authority != ZMQNET_AUTHORITY_ORDINARY)
+        return explain(why, ZMQNET_EPROTO, "`authority` is not valid in a LONG_POLL message");
     bool is_forwarded = m->is_of_replica && m->from.address != 0;
     if (!is_forwarded)
         request.is_for_client = !m->is_of_replica;
@@ -505,7 +509,7 @@ static int watch(zmqnet_node *node, const struct zn_logs *logs,
     zmqnet_raft *raft = zn_route(logs, &request, is_forwarded);
     if (!raft)
         return zn_route_explain(logs, &request, why) ? ZMQNET_ENOLOG : ZMQNET_ENOLEADER;
-    if (zn_node_is_revoked(node, request.caller))
+    if (zn_node_is_revoked(node, request.caller, ZMQNET_RIGHT_READ))
         return ZMQNET_ESECURITY;
     if (request.is_for_client && !raft->actor->options->clients)
         return explain(why, ZMQNET_ENOLOG,

@@ -61,6 +61,10 @@ static int fail_by_response(struct zn_backup *b)
     const struct zn_log_response *response = &b->response;
     int code = response->status;
     b->failure = ZN_BACKUP_REQUEST;
+    if (code == ZMQNET_ESECURITY)
+        return zn_error_set(&b->diag, code,
+                            "a copy of the log's data needs the right \"operate\". Use a key that "
+                            "has this right in the peers file, or the replica's data directory");
     if (response->text_bytes > 0)
         return zn_error_set(&b->diag, code, "%.*s", (int)response->text_bytes, response->text);
     const char *why = zmqnet_error_text(code);
@@ -71,9 +75,6 @@ static int fail_by_response(struct zn_backup *b)
         why = "the replica is overloaded, or a callback of its program is stuck";
     else if (code == ZMQNET_EUNKNOWN)
         why = "the replica did not answer in time";
-    else if (code == ZMQNET_ESECURITY && b->receipt->status == ZMQNET_EREFUSED)
-        why = "the log does not accept clients, so a backup requires a key with the right "
-              "\"operate\"";
     else if (b->receipt->status != ZMQNET_EREFUSED && b->receipt->cause != ZMQNET_CAUSE_NONE)
         why = zmqnet_cause_text(b->receipt->cause);
     return zn_error_set(&b->diag, code, "%s", why);
@@ -101,9 +102,8 @@ static int open_client(struct zn_backup *b, zmqnet_node **client, const char *vi
     return fail_locally(b, rc);
 }
 
-/* Later requests go to this replica; NULL: to any. The caller's client will not do. It may send
- * them through another replica, which has no right to operate. And without a `via` it sends no low
- * watermark, so that the chunks would fill the replica's dedup table. */
+/* Later requests go to this replica; NULL: to any. The caller's client will not do. Without a
+ * `via` it sends no low watermark, so that the chunks would fill the replica's dedup table. */
 static int connect_to(struct zn_backup *b, const char *name)
 {
     bool is_replica = zmqnet_node_name(b->options.node)[0] != '\0';
@@ -212,6 +212,8 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
     if (!b->receipt)
         return fail_locally(b, rc);
     b->response = zn_log_response_of(b->receipt, request.operation);
+    if (b->receipt->cause == ZMQNET_CAUSE_NO_RIGHT) /* the mesh has refused it, not the log */
+        b->response.status = ZMQNET_ESECURITY;
     return 0;
 }
 
@@ -350,6 +352,8 @@ static int choose_survivor(struct zn_backup *b, const zmqnet_peers *peers)
                                    : ask_position(b, zmqnet_peers_get(peers, i)->name, SURVIVOR_MS);
         if (rc != 0)
             return rc;
+        if (b->response.status == ZMQNET_ESECURITY) /* it may be the most up-to-date survivor */
+            return fail_by_response(b);
         all->has_answered[i] = b->response.status == 0;
         if (all->has_answered[i])
             all->positions[i] = zn_log_position_of(&b->response);

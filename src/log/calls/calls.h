@@ -43,6 +43,7 @@ struct zn_charge {
     uint32_t bucket;
     uint32_t bytes;
     struct zn_caller caller;
+    enum zmqnet_right needed; /* the call fails if a reload takes this right from the caller */
 };
 
 /* For the calls of this replica's own program. */

@@ -407,7 +407,9 @@ void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder)
     for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
         struct forward *forward = (struct forward *)item;
         next = item->next;
-        if (zn_node_is_revoked(forward->calls->actor->node, forward->request.caller))
+        const struct zn_log_request *request = &forward->request;
+        enum zmqnet_right needed = zn_log_needed_right(request->operation, request->authority);
+        if (zn_node_is_revoked(forward->calls->actor->node, request->caller, needed))
             end(forward, (struct zn_log_response){.status = ZMQNET_ESECURITY});
     }
 }

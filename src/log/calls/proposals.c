@@ -682,7 +682,8 @@ void zn_proposals_drop_revoked(struct zn_calls *calls)
     for (uint32_t slot = proposals->pending_n; slot-- > 0;) {
         const struct zn_proposal *proposal = proposals->pending[slot];
         int status = zn_tries_failure(&proposal->tries, ZMQNET_ESECURITY);
-        if (zn_node_is_revoked(calls->actor->node, proposal->charge.caller))
+        if (zn_node_is_revoked(calls->actor->node, proposal->charge.caller,
+                               proposal->charge.needed))
             end_early(take(calls, slot), status);
     }
 }

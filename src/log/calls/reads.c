@@ -38,13 +38,18 @@ static struct zn_read *first_of(const struct zn_calls *calls) { return read_of(c
 
 static struct zn_read *next_of(const struct zn_read *read) { return read_of(read->in_queue.next); }
 
+static bool is_revoked(const struct zn_read *read)
+{
+    return zn_node_is_revoked(read->calls->actor->node, read->charge.caller, read->charge.needed);
+}
+
 static void open_read(struct zn_task *task)
 {
     struct zn_read *read = (struct zn_read *)task;
     struct zn_calls *calls = read->calls;
     assert(zn_actor_is_in_loop(calls->actor));
     zn_fair_queue_push(&calls->reads, &read->in_queue, read->charge.caller.owner, 0);
-    read->is_revoked = zn_node_is_revoked(calls->actor->node, read->charge.caller);
+    read->is_revoked = is_revoked(read);
     zn_schedule_turn(calls->actor);
     read->read_id = calls->options.read_index(calls->options.arg);
 }
@@ -148,7 +153,7 @@ void zn_reads_expire(struct zn_calls *calls, bool is_stuck)
 void zn_reads_drop_revoked(struct zn_calls *calls)
 {
     for (struct zn_read *read = first_of(calls); read; read = next_of(read))
-        read->is_revoked = zn_node_is_revoked(calls->actor->node, read->charge.caller);
+        read->is_revoked = is_revoked(read);
     zn_reads_expire(calls, false);
 }
 

@@ -369,7 +369,8 @@ void zn_watches_prune(struct zn_calls *calls)
             continue;
         if (zn_node_is_poller_gone(calls->actor->node, watcher->from))
             drop(watcher);
-        else if (zn_node_is_revoked(calls->actor->node, watcher->charge.caller))
+        else if (zn_node_is_revoked(calls->actor->node, watcher->charge.caller,
+                                    watcher->charge.needed))
             end_with(watcher, ZMQNET_ESECURITY);
         else if (watcher->watch && !keeps_state)
             end_with(watcher, ZMQNET_ENOLEADER);
@@ -826,7 +827,7 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
         .among_pollers = pollers->n++,
         .calls = calls,
         .from = from,
-        .charge = {bucket, zn_log_held_bytes(request, scale), request->caller},
+        .charge = {bucket, zn_log_held_bytes(request, scale), request->caller, ZMQNET_RIGHT_READ},
         .response_max = request->response_max,
         .known_hash = request->known_hash,
         .read_index = UNCONFIRMED,

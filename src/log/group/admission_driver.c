@@ -119,7 +119,8 @@ void zn_admission_driver_receive(struct zn_group *group, int from, const struct 
     if (offer.caller.owner == 0)
         offer.caller =
             zn_node_peer_caller(group->actor.node, group->roster.replicas[from].node_index);
-    bool is_revoked = zn_node_is_revoked(group->actor.node, offer.caller);
+    enum zmqnet_right needed = zn_log_needed_right(ZN_LOG_APPEND, propose->authority);
+    bool is_revoked = zn_node_is_revoked(group->actor.node, offer.caller, needed);
     ZN_SOMETIMES(is_revoked, "a follower proposes for a key that the leader has revoked");
     if (!offer.command || is_revoked || !take_offer(group, &offer)) {
         bool is_full = group->admission_driver.queue.term != 0 && !is_revoked;
@@ -149,7 +150,8 @@ void zn_admission_driver_drop_revoked(struct zn_group *group)
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
-        if (zn_node_is_revoked(group->actor.node, item->caller))
+        enum zmqnet_right needed = zn_log_needed_right(ZN_LOG_APPEND, item->command->authority);
+        if (zn_node_is_revoked(group->actor.node, item->caller, needed))
             refuse(group, item, ZN_REFUSAL_NOT_NOW);
     }
 }

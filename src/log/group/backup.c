@@ -50,7 +50,7 @@ static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *done
         response.text = diag.text;
         response.text_bytes = strlen(diag.text);
     }
-    if (zn_node_is_revoked(group->actor.node, chunk->holder.caller))
+    if (zn_node_is_revoked(group->actor.node, chunk->holder.caller, ZMQNET_RIGHT_OPERATE))
         response =
             (struct zn_log_response){.operation = ZN_LOG_BACKUP_CHUNK, .status = ZMQNET_ESECURITY};
     zn_respond(group->actor.node, chunk->token, &response);

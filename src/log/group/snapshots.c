@@ -141,7 +141,7 @@ void zn_snapshots_drop_revoked(struct zn_group *group)
 {
     struct zn_pins *pins = &group->snapshots.pins;
     for (size_t i = 0; i < ZN_RAFT_BACKUPS_MAX; i++)
-        if (zn_node_is_revoked(group->actor.node, pins->at[i].holder.caller))
+        if (zn_node_is_revoked(group->actor.node, pins->at[i].holder.caller, ZMQNET_RIGHT_OPERATE))
             zn_pins_release(pins, pins->at[i].holder);
 }
 

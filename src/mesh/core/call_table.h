@@ -82,6 +82,9 @@ struct zn_call {
      * another coordinator overwrites the key in the dedup entry. */
     uint64_t key;
     struct zn_call_clock clock;
+    /* The call ends if a reload takes this right from its key. NONE if this replica is the only
+     * target, because our own handler knows better what has become of such a call. */
+    enum zmqnet_right needed;
     bool listed; /* The call is in zn_call_table.reported, so it may be evicted to make room. */
     /* Links in zn_call_table.reported, or in the free list (which uses only `next`). */
     struct zn_links links;

@@ -94,9 +94,7 @@ void zn_deadline_expire_revoked(struct zn_mesh *m, const struct zn_revoked *revo
         struct zn_call *c = &m->calls.at[i];
         if (c->state == ZN_CALL_FREE || c->pending == 0 || c->served == ZN_NONE)
             continue;
-        /* Our own handler has that one, and knows better what has become of it. */
-        bool is_for_self = c->spec.ask == ZN_ASK_ONE && zn_call_has_member(m, c, m->self);
-        if (!is_for_self && zn_revoked_has(revoked, c->key))
+        if (zn_revoked_has(revoked, c->key, c->needed))
             call_expire(m, c, ZMQNET_CAUSE_NO_RIGHT);
     }
 }

@@ -24,7 +24,8 @@ struct zn_dedup_entry {
     bool traced; /* whether the request's steps are recorded for `zmqnet trace` */
     /* The client was told to ask another coordinator, and each retry gets the same answer. */
     bool redirected;
-    bool may_operate; /* a client with the right to operate submitted the request to this replica */
+    /* The request came from a client with the right to operate, or from a peer. */
+    bool may_operate;
     enum zn_handler_state handler;
     enum zn_kind kind; /* the kind of the first message with this id */
     enum zn_type type;

@@ -408,8 +408,8 @@ uint32_t zn_mesh_owner_bucket(const struct zn_mesh *m, uint64_t owner);
 /* Returns how much longer the sender of the message with `token` will wait, or UINT64_MAX for a
  * call of this node's own program. */
 uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token);
-/* Returns whether the message with `token` came directly from a client with the right to
- * operate. */
+/* Returns whether the message with `token` came from a client with the right to operate, or from a
+ * peer, which checks that right for its clients. */
 bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token);
 /* Charges the message with `token` to its owner's query quota, until the call is complete. Returns
  * false if the quota is exhausted. Only the client's coordinator charges the quota. */

@@ -29,6 +29,7 @@
 #include "mesh/core/link.h"
 #include "mesh/core/reachability.h"
 #include "mesh/core/trace.h"
+#include "mesh/wire/log_protocol.h"
 
 static uint64_t served_token(const struct zn_mesh *m, const struct zn_dedup_entry *s)
 {
@@ -201,10 +202,12 @@ static void serve_run(struct zn_mesh *m, zn_return_address from, struct zn_msg *
     s->client = (struct zn_caller){msg->owner, msg->key};
     s->from = peer;
     s->request_return = from;
-    if (s->handler == ZN_HANDLER_NONE)
+    if (s->handler == ZN_HANDLER_NONE) {
+        s->may_operate = peer >= 0; /* the peer has applied may_pass_on() */
         run(m, s, peer < 0 ? "unknown" : m->peers[peer].name, peer, msg);
-    else if (s->handler == ZN_HANDLER_DONE)
+    } else if (s->handler == ZN_HANDLER_DONE) {
         zn_dedup_queue_answer(m, s, ZN_ANSWER_REQUEST);
+    }
 }
 
 void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct zn_msg *msg)
@@ -241,6 +244,19 @@ static bool may_operate(const struct zn_principal *who)
     return who->proof != ZN_PROOF_MISSING;
 }
 
+/* Returns the right that a client needs for a SUBMIT. The coordinator must look into the body of a
+ * request for a log, because the target does not learn the client's right. */
+static enum zmqnet_right needed_right(const struct zn_msg *msg)
+{
+    struct zn_log_request request;
+    if (msg->channel != ZMQNET_CHANNEL_LOG || !msg->body ||
+        !zn_log_request_decode(msg->body->data, msg->body->bytes, &request))
+        return ZMQNET_RIGHT_SEND;
+    enum zmqnet_right needed = zn_log_needed_right(request.operation, request.authority);
+    bool is_broadcast = *msg->target == '\0';
+    return is_broadcast && needed < ZMQNET_RIGHT_SEND ? ZMQNET_RIGHT_SEND : needed;
+}
+
 /* As all replicas know it: other machines have clients at the same local address. */
 static uint64_t owner_of(const struct zn_mesh *m, const struct zn_principal *who)
 {
@@ -271,6 +287,7 @@ static void coordinate(struct zn_mesh *m, zn_return_address from, struct zn_msg 
     }
     c->served = (uint32_t)(s - m->dedup.at);
     c->key = who->key;
+    c->needed = target == m->self ? ZMQNET_RIGHT_NONE : needed_right(msg);
     c->owner = owner_of(m, who);
     c->low_watermark = zn_dedup_low_watermark(m, s, msg->low_watermark);
     s->client = (struct zn_caller){c->owner, who->key};
@@ -452,8 +469,9 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
         return false;
     switch (msg->kind) {
     case ZN_LEGACY: return msg->type == ZN_SINGLE && may >= ZMQNET_RIGHT_SEND;
-    case ZN_LONG_POLL:
-    case ZN_SUBMIT: return may >= ZMQNET_RIGHT_SEND;
+    case ZN_LONG_POLL: return may >= ZMQNET_RIGHT_READ;
+    case ZN_SUBMIT:
+        return may >= ZMQNET_RIGHT_SEND || (may == ZMQNET_RIGHT_READ && needed_right(msg) == may);
     case ZN_STATUS:
         if (msg->reload || msg->body)
             return may >= ZMQNET_RIGHT_OPERATE;
@@ -488,6 +506,15 @@ static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *wh
         return msg->kind == ZN_REQUEST || strcmp(msg->sender, m->peers[who->index].name) == 0;
     }
     return false;
+}
+
+/* Other replicas trust the coordinator to have checked the right `operate`. If this replica is the
+ * target, its log checks that right, so that a direct request is decoded only once. */
+static bool may_pass_on(const struct zn_mesh *m, const struct zn_principal *who,
+                        const struct zn_msg *msg)
+{
+    return msg->kind != ZN_SUBMIT || may_operate(who) || strcmp(msg->target, m->self_name) == 0 ||
+           needed_right(msg) < ZMQNET_RIGHT_OPERATE;
 }
 
 static void serve_hello(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
@@ -551,10 +578,12 @@ void zn_recv_request_unlinked(struct zn_mesh *m, zn_return_address from, struct 
     struct zn_principal client = *who;
     if (is_client_with_replica_key(m, who, msg)) {
         client.proof = ZN_PROOF_CLIENT;
-        client.may = ZMQNET_RIGHT_SEND;
+        /* In a SUBMIT, `operate` allows backups and a task's calls. The key's owner has all of the
+         * log's data anyway. */
+        client.may = msg->kind == ZN_SUBMIT ? ZMQNET_RIGHT_OPERATE : ZMQNET_RIGHT_SEND;
         who = &client;
     }
-    if (!is_authorized(m, who, msg)) {
+    if (!is_authorized(m, who, msg) || !may_pass_on(m, who, msg)) {
         refuse_right(m, from, msg, who);
         return;
     }

@@ -157,8 +157,8 @@ uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
 /* Returns how much longer the sender of the message with `token` will wait, or UINT64_MAX if the
  * sender is this node. */
 uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token);
-/* Returns whether the message with `token` came from a client of this replica that has the right to
- * operate. */
+/* Returns whether the message with `token` may ask a log for what needs the right `operate`. That
+ * holds for a client with this right, and for a peer, which checks the rights of its clients. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
 /* Charges the message with `token` to its sender's query quota, until it is answered or times out.
  * Returns false if the quota is exhausted. Call it at most once per message. */
@@ -175,8 +175,9 @@ struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
 /* Returns the quota bucket (base/quota.h) for the `owner` of a struct zn_caller. The result is
  * never one of the replicas' buckets, because those may fill a whole table. */
 uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
-/* Returns whether a reload has removed the caller's key, or its right to send. */
-bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
+/* Returns whether a reload has removed the caller's key, or has lowered its right below
+ * `needed`. */
+bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller, enum zmqnet_right needed);
 
 /* Answers a long poll with a handler's code. ZMQNET_LATER sends the interim reply that says that
  * the poll is being held. */

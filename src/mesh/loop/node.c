@@ -455,9 +455,9 @@ uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner)
     return zn_mesh_owner_bucket(node->mesh, owner);
 }
 
-bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller)
+bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller, enum zmqnet_right needed)
 {
-    return zn_revoked_has(&node->revoked, caller.key);
+    return zn_revoked_has(&node->revoked, caller.key, needed);
 }
 
 uint64_t zn_node_now_us(const zmqnet_node *node) { return node->now_us; }

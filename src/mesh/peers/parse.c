@@ -336,7 +336,7 @@ static void read_client(const struct reader *r, size_t i)
     for (client->may = ZMQNET_RIGHT_OPERATE; client->may > ZMQNET_RIGHT_NONE; client->may--)
         if (may && strcmp(may, zmqnet_right_name(client->may)) == 0)
             return;
-    refuse(r, "may", "is not an access right. Use \"status\", \"send\" or \"operate\"");
+    refuse(r, "may", "is not an access right. Use \"status\", \"read\", \"send\" or \"operate\"");
 }
 
 /* ---- logs ---- */

@@ -29,6 +29,15 @@ enum zn_log_operation {
     ZN_LOG_POSITION,
 };
 
+/* Returns the right that a client needs for a call (docs/reference/log-protocol.md). */
+static inline enum zmqnet_right zn_log_needed_right(enum zn_log_operation operation,
+                                                    enum zmqnet_authority authority)
+{
+    if (operation >= ZN_LOG_READ_INDEX || authority != ZMQNET_AUTHORITY_ORDINARY)
+        return ZMQNET_RIGHT_OPERATE;
+    return operation == ZN_LOG_QUERY ? ZMQNET_RIGHT_READ : ZMQNET_RIGHT_SEND;
+}
+
 /* The handler's code for a failure that another replica would not cure. */
 #define ZN_LOG_REFUSED 1
 

@@ -60,7 +60,7 @@ void sim_recipe_revoke_while_down(struct sim_host *host)
     sim_nemesis_resume();
 }
 
-/* A batch job gets a key, floods the log, and loses the key for it. */
+/* A batch job gets a key, floods the log, and loses the key or the right to append. */
 void sim_recipe_flood(const struct sim_host *via, bool has_queries)
 {
     sim_deploy_batch_key(sim_deploy_new_key());
@@ -68,7 +68,10 @@ void sim_recipe_flood(const struct sim_host *via, bool has_queries)
     sim_wait_for_calm();
     sim_neighbours_slow_query(via);
     sim_neighbours_begin_flood(via, has_queries);
-    sim_deploy_batch_key(0);
+    if (!has_queries && sim_one_in(2))
+        sim_deploy_batch_may_only_read();
+    else
+        sim_deploy_batch_key(0);
     sim_publish_edit();
     sim_neighbours_end_flood();
     sim_nemesis_resume();

@@ -339,12 +339,16 @@ void zn_command_log_problem(const struct zn_log_answer *answer, const char *via,
     int in_mesh = answer->receipt->status;
     struct zn_text why = {0};
     zn_text_escaped(&why, response->text, response->text_bytes);
-    if (in_mesh != 0 && in_mesh != ZMQNET_EREFUSED)
+    enum zmqnet_right needed = zn_log_needed_right(response->operation, ZMQNET_AUTHORITY_ORDINARY);
+    bool lacks_right = answer->receipt->cause == ZMQNET_CAUSE_NO_RIGHT;
+    if (in_mesh != 0 && in_mesh != ZMQNET_EREFUSED && !lacks_right)
         zn_receipt_problem(answer->receipt, via, peers, problem);
-    else if (response->status == ZMQNET_ESECURITY)
+    else if (lacks_right || response->status == ZMQNET_ESECURITY)
         zn_problem_set(problem, ZN_PROBLEM_SECURITY,
-                       "pass --key with a key that has the right \"operate\"",
-                       "%s: your key does not allow this operation", via);
+                       "pass --key with a key that has this right, or use --data on a replica's "
+                       "machine. To list the keys, run: zmqnet keys show",
+                       "%s: this operation needs the right \"%s\", which your key does not have",
+                       via, zmqnet_right_name(needed));
     else if (why.n == 0)
         zn_append_problem(via, response->status, problem);
     else if (response->status == ZMQNET_ENOLOG)

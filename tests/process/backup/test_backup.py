@@ -205,11 +205,12 @@ def test_several_backups_to_one_file_all_succeed(log):
     assert is_sound(log, "nightly")
 
 
-def test_a_revoked_key_keeps_no_snapshot():
+@pytest.mark.parametrize("right", [None, "send"])
+def test_a_revoked_key_keeps_no_snapshot(right):
     with Log(1, keyed=True) as log:
         key = log.zmqnet("keys", "new", "thief", "--json").json["key"]
         log.edit_peers(
-            lambda file: file["clients"].append({"name": "thief", "key": key, "may": "send"})
+            lambda file: file["clients"].append({"name": "thief", "key": key, "may": "operate"})
         )
         log.adopt(
             "alpha",
@@ -235,7 +236,9 @@ def test_a_revoked_key_keeps_no_snapshot():
         for _ in range(2):
             assert log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0
         assert pinned.exists()
-        log.edit_peers(lambda file: file["clients"].pop())
+        log.edit_peers(
+            lambda file: file["clients"][-1].update(may=right) if right else file["clients"].pop()
+        )
         assert log.zmqnet("reload").code == 0
         assert (
             log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0

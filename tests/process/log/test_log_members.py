@@ -10,7 +10,7 @@ import pytest
 from support import env, wire
 from support.fake import FakeReplica
 from support.mesh import Mesh
-from support.log import BusyLog, Log, grow_and_shrink, replace_each_machine
+from support.log import BusyLog, Log, Tally, grow_and_shrink, replace_each_machine
 from support.survive import FULL
 from support.wait import wait_until
 
@@ -362,3 +362,30 @@ def test_reload_warns_of_a_log_that_is_not_open():
             5,
             "the warning",
         )
+
+
+@pytest.mark.limit(90)
+def test_the_only_log_of_a_node_keeps_its_leader():
+    """A reload lets a leader transfer its leadership at once, if it prefers another member.
+    The leader is replaced first, so that at least one of the two is not the hash's favourite."""
+
+    def leadership():
+        status = log.view(log.running()[0])["logs"][0]
+        return status["leader"], status["term"]
+
+    def change_members(role):
+        """The leader decides on a transfer in the step that finds the change complete."""
+        log.edit_peers(lambda file: file["replicas"][3].update(log=role))
+        log.reload()
+        assert log.append(role).code == 0
+
+    with Tally(4) as log:
+        log.edit_peers(lambda file: file["replicas"][3].update(log="none"))
+        log.run(*log.names, log="orders")
+        for _ in range(2):
+            log.wait_complete()
+            before = leadership()
+            for role in "observer", "none":
+                change_members(role)
+            assert leadership() == before
+            log.run(before[0], log="orders")

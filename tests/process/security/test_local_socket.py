@@ -61,7 +61,7 @@ def test_the_subcommands_need_only_the_data_directory(keyed):
 
 
 def test_a_tool_is_an_operator_at_every_replica_of_a_mesh_with_keys():
-    """Without the option `clients`, a log requires the right `operate` for all of this."""
+    """A log requires the right `operate` for all of this."""
     with Tally(keyed=True) as log:
         log.run(*log.names, no_clients=1)
         data = log.dir / "alpha"
@@ -69,7 +69,7 @@ def test_a_tool_is_an_operator_at_every_replica_of_a_mesh_with_keys():
         for name in log.names:
             works(data, "backup", "--force", "-n", name, log.dir / name / "copy")
             with_key = ("--key", log.key_of("alpha"))
-            assert log.zmqnet("backup", *with_key, "-n", name, log.dir / "refused").code != 0
+            assert log.zmqnet("backup", *with_key, "-n", name, log.dir / f"{name}.copy").code == 0
         works(data, "backup", "--survivors", log.dir / "survivors")
         assert works(data, "diff", "--accept", "1..1").out.count("has no alarm now") == 3
         for name in log.names:

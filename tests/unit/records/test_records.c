@@ -74,6 +74,112 @@ static void fill(uint64_t n)
 
 /* ---- transactions ---- */
 
+static int put_text(const char *key) { return zmqnet_txn_put(&txn, key, strlen(key), NULL, 0); }
+
+/* Checks the count and the scans in both directions. `last_bytes` has the last byte of each key. */
+static void assert_visible(struct zmqnet_key_range range, const char *last_bytes)
+{
+    size_t n = strlen(last_bytes);
+    assert_int_equal(zmqnet_txn_count(&txn, &range), n);
+    for (int reverse = 0; reverse < 2; reverse++) {
+        struct zmqnet_record record = {0};
+        range.reverse = reverse;
+        for (size_t i = 0; i < n; i++) {
+            assert_true(zmqnet_txn_next(&txn, &range, &record));
+            assert_int_equal(((const char *)record.key)[record.key_bytes - 1],
+                             last_bytes[reverse ? n - 1 - i : i]);
+        }
+        assert_false(zmqnet_txn_next(&txn, &range, &record));
+    }
+}
+
+static struct zmqnet_key_range with_prefix(const char *prefix)
+{
+    return (struct zmqnet_key_range){.prefix = prefix, .prefix_bytes = strlen(prefix)};
+}
+
+CASE(reserved_keys_can_be_hidden_from_every_read)
+{
+    static const char *const keys[] = {
+        "a", "\xffzmqne", ZN_RESERVED_PREFIX, ZN_RESERVED_PREFIX "1", "\xffzmqneu", "\xff\xffz"};
+    struct zmqnet_record record;
+    begin();
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        assert_int_equal(put_text(keys[i]), 0);
+    assert_int_equal(end_with(0), 0);
+    assert_visible(with_prefix(""), "aet1uz");
+
+    txn.hides_reserved = true;
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        assert_int_equal(zmqnet_txn_get(&txn, keys[i], strlen(keys[i]), &record), i != 2 && i != 3);
+    assert_visible(with_prefix(""), "aeuz");
+    assert_visible(with_prefix("a"), "a");
+    assert_visible(with_prefix("\xffzmq"), "eu");
+    assert_visible(with_prefix(ZN_RESERVED_PREFIX), "");
+    assert_visible(with_prefix(ZN_RESERVED_PREFIX "1"), "");
+    assert_visible(with_prefix("\xff\xff"), "z");
+}
+
+CASE(a_hidden_key_cannot_be_written)
+{
+    txn.hides_reserved = true;
+    begin();
+    assert_int_equal(put_text(ZN_RESERVED_PREFIX "1"), ZMQNET_EINVAL);
+    assert_int_equal(end_with(0), ZMQNET_EABORTED);
+    assert_non_null(strstr(txn.problem, "reserved"));
+    begin();
+    assert_int_equal(zmqnet_txn_delete(&txn, ZN_RESERVED_PREFIX, ZN_RESERVED_PREFIX_BYTES),
+                     ZMQNET_EINVAL);
+    assert_int_equal(end_with(0), ZMQNET_EABORTED);
+}
+
+CASE(one_transaction_can_ignore_the_size_limit)
+{
+    quota.bytes_max = RECORD_BYTES;
+    begin();
+    txn.ignores_limit = true;
+    for (uint64_t i = 0; i < 4; i++)
+        assert_int_equal(put_number(i), 0);
+    assert_int_equal(zn_txn_excess_bytes(&txn), 3 * RECORD_BYTES);
+    assert_int_equal(end_with(0), 0);
+
+    begin();
+    assert_int_equal(put_number(4), 0);
+    assert_int_equal(end_with(0), ZMQNET_ENOSPACE);
+    assert_int_equal(quota.n, 4);
+}
+
+/* Returns the flags of the transaction's entry, as a follower decodes them. */
+static unsigned flags_after(int code)
+{
+    uint8_t body[64];
+    struct zn_effects rest = zn_txn_end(&txn, code, NULL, 0);
+    struct zn_effects entry = zn_effects_take_entry(&rest, ZN_STAGED_ENTRY_BYTES);
+    zn_effects_encode(&entry, body);
+    assert_true(zn_effects_decode(body, zn_effects_bytes(&entry), &entry));
+    return entry.flags;
+}
+
+CASE(only_a_whole_transaction_that_commits_resets_the_time)
+{
+    const unsigned whole = ZN_EFFECTS_FIRST | ZN_EFFECTS_LAST;
+    txn.clock_us = 1;
+    begin();
+    txn.resets_time = true;
+    assert_int_equal(flags_after(1), whole);
+    begin();
+    txn.resets_time = true;
+    assert_int_equal(flags_after(0), whole | ZN_EFFECTS_RESETS_TIME);
+    begin();
+    assert_int_equal(flags_after(0), whole);
+
+    for (unsigned flags = ZN_EFFECTS_RESETS_TIME; flags <= UINT8_MAX; flags++) {
+        const uint8_t body[9] = {(uint8_t)flags};
+        assert_int_equal(zn_effects_decode(body, sizeof body, &(struct zn_effects){0}),
+                         flags == (whole | ZN_EFFECTS_RESETS_TIME));
+    }
+}
+
 CASE(a_failed_write_cannot_be_overlooked)
 {
     begin();

@@ -48,12 +48,6 @@ static void fetch_entry(struct diff *d, struct entry *e, uint64_t index)
     request.index = index;
     zmqnet_receipt_free(&e->answer.receipt);
     e->answer = zn_command_ask_log(d->o, e->name, &request, QUERY_MS);
-    if (e->answer.response.status == ZMQNET_ESECURITY) {
-        /* Only a replica that has seen the client's key knows its right. */
-        zmqnet_receipt_free(&e->answer.receipt);
-        zn_command_client(d->o, d->peers, e->name, true);
-        e->answer = zn_command_ask_log(d->o, NULL, &request, QUERY_MS);
-    }
     if (e->answer.response.status == 0)
         return;
     zn_command_log_problem(&e->answer, e->name, d->peers, &d->problem);

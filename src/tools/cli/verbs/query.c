@@ -126,6 +126,8 @@ static void describe_failure(const struct asker *a, struct zn_problem *problem)
     if (a->o->name != NULL)
         zn_text_printf(&text, "%s: ", a->o->name);
     zn_text_add(&text, what);
+    if (r->cause == ZMQNET_CAUSE_NO_RIGHT || r->status == ZMQNET_ESECURITY)
+        hint = "pass --key with a key that has the right \"read\"";
     if (r->cause != ZMQNET_CAUSE_NONE)
         zn_text_printf(&text, " (%s)", zmqnet_cause_text(r->cause));
     zn_problem_set(problem, zn_problem_kind_for(r->status, r->cause), hint, "%s",

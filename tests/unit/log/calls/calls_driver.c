@@ -38,8 +38,10 @@ FAKE(zn_node_owner_bucket, uint32_t)(const zmqnet_node *node, uint64_t of) { ret
 FAKE(zn_node_is_poller_gone, bool)(const zmqnet_node *node, struct zn_poller at) { return false; }
 /* clang-format on */
 
-FAKE(zn_node_is_revoked, bool)(const zmqnet_node *node, struct zn_caller caller)
+FAKE(zn_node_is_revoked, bool)
+(const zmqnet_node *node, struct zn_caller caller, enum zmqnet_right needed)
 {
+    (void)needed;
     return caller.owner != 0 && caller.owner == owner.revoked_owner;
 }
 

@@ -81,6 +81,56 @@ TEST(a_change_is_complete_when_it_is_committed)
     zn_roster_close(&roster);
 }
 
+/* As begin(), and each member could take over. */
+static struct zn_membership_facts begin_caught_up(bool is_only_log)
+{
+    struct zn_membership_facts facts = begin("MMM");
+    facts.is_only_log = is_only_log;
+    for (int slot = 0; slot < roster.n; slot++) {
+        facts.progress[slot].caught_up = true;
+        roster.replicas[slot].member_id = 1 + (uint64_t)slot;
+    }
+    return facts;
+}
+
+/* Returns in how many of several logs the leader a transfers its leadership. */
+static int count_transfers(bool is_only_log)
+{
+    static const char *const names[] = {"kv", "locks", "jobs", "shop", "users", "orders"};
+    int transfers_n = 0;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        struct zn_membership_facts facts = begin_caught_up(is_only_log);
+        roster.log_name = names[i];
+        const struct zn_membership_actions actions =
+            zn_membership_step(&(struct zn_membership){0}, &facts);
+        assert_null(actions.configuration);
+        transfers_n += actions.transfer_to != ZN_NO_SLOT;
+        zn_roster_close(&roster);
+    }
+    return transfers_n;
+}
+
+TEST(only_several_logs_spread_their_leaders)
+{
+    assert_true(count_transfers(false) > 0);
+    assert_int_equal(count_transfers(true), 0);
+}
+
+TEST(a_postponed_transfer_is_proposed_again_at_once)
+{
+    struct zn_membership membership = {0};
+    struct zn_membership_facts facts = begin_caught_up(true);
+    edit("-MM"); /* a leader that the file drops is a reason even in the only log */
+    for (int round = 0; round < 3; round++) {
+        if (round == 2)
+            zn_membership_allow_transfer(&membership);
+        struct zn_membership_actions actions = zn_membership_step(&membership, &facts);
+        assert_int_equal(actions.transfer_to != ZN_NO_SLOT, round != 1);
+        zn_raft_command_drop(&actions.configuration);
+    }
+    zn_roster_close(&roster);
+}
+
 /* The only member has this id, and the name of that slot. */
 static void set_sole_member(int slot, uint64_t member_id)
 {

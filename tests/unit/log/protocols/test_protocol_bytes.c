@@ -120,7 +120,9 @@ TEST(bytes_are_those_recorded)
     check_line("RAFT", wire, put_header(wire, ZN_PROTOCOL_MSG_RAFT));
     CHECK(DISCOVER, .discover = {11, report(0)});
     CHECK(DISCOVER_RESPONSE, .discover_response = {11, 12, ZN_JOIN_AS_INITIAL_MEMBER, report(1)});
-    CHECK(PROPOSE, .propose = {11, {12, 13}, 14, {15, 16}, 17, {18, 19}, "body", 4});
+    CHECK(PROPOSE,
+          .propose = {
+              11, {12, 13}, 14, {15, 16}, 17, {18, 19}, ZMQNET_AUTHORITY_OPERATOR, "body", 4});
     CHECK(REMOVED, );
     CHECK(PROGRESS, .progress = {matches, 2});
     CHECK(CHECKSUM, .checksum = {sender, 11, {12, 13, 14, 15, 16, 1}});

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* What the owner of a key may say, and what a handler learns of who has sent a message. */
 #include "base/id.h"
+#include "mesh/wire/log_protocol.h"
 #include "mesh_driver.h"
 #include "unit.h"
 
@@ -58,6 +59,54 @@ TEST(clients_do_what_they_may)
     assert_int_equal(d->deliveries, 1);
     assert_int_equal(d->sender, ZMQNET_SENDER_CLIENT);
     drive_close(&d);
+}
+
+/* Returns whether the coordinator r0 accepts a SUBMIT that contains this request. */
+static bool accepts(enum zmqnet_right may, const char *target, unsigned channel,
+                    enum zn_log_operation operation, enum zmqnet_authority authority)
+{
+    const struct zn_log_request request = {
+        .operation = operation, .timeout_ms = 1, .since = 1, .authority = authority};
+    uint8_t bytes[ZN_LOG_REQUEST_HEAD_BYTES];
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
+    struct zn_blob body = {.refs = 1, .data = bytes};
+    body.bytes = zn_log_request_encode(&request, bytes);
+    struct zn_msg msg = submit(1);
+    msg.target = target;
+    msg.channel = channel;
+    msg.body = &body;
+    says(d, client(may), msg);
+    bool is_accepted = d->m->counts.at[ZN_COUNT_no_right] == 0;
+    drive_close(&d);
+    return is_accepted;
+}
+
+TEST(the_right_to_read_allows_only_a_query_to_one_replica)
+{
+    const enum zmqnet_right may = ZMQNET_RIGHT_READ;
+    const unsigned log = ZMQNET_CHANNEL_LOG;
+    for (const char *const *to = (const char *const[]){"r0", "r1", NULL}; *to; to++) {
+        for (enum zn_log_operation op = ZN_LOG_NONE; op <= ZN_LOG_POSITION; op++)
+            assert_int_equal(accepts(may, *to, log, op, 0), op == ZN_LOG_QUERY);
+        assert_false(accepts(may, *to, log, ZN_LOG_QUERY, ZMQNET_AUTHORITY_OPERATOR));
+        assert_false(accepts(may, *to, 0, ZN_LOG_QUERY, 0));
+        assert_false(accepts(may, *to, 1, ZN_LOG_QUERY, 0));
+        assert_false(accepts(ZMQNET_RIGHT_STATUS, *to, log, ZN_LOG_QUERY, 0));
+    }
+    assert_false(accepts(may, "", log, ZN_LOG_QUERY, 0));
+}
+
+TEST(a_coordinator_checks_the_right_to_operate_for_other_replicas)
+{
+    const unsigned log = ZMQNET_CHANNEL_LOG;
+    for (const char *const *to = (const char *const[]){"", "r1", NULL}; *to; to++) {
+        for (enum zn_log_operation op = ZN_LOG_COMMIT_INDEX; op <= ZN_LOG_POSITION; op++) {
+            assert_int_equal(accepts(ZMQNET_RIGHT_SEND, *to, log, op, 0), op <= ZN_LOG_QUERY);
+            assert_true(accepts(ZMQNET_RIGHT_OPERATE, *to, log, op, 0));
+        }
+        for (enum zmqnet_authority a = ZMQNET_AUTHORITY_TASK; a <= ZMQNET_AUTHORITY_TIMER; a++)
+            assert_false(accepts(ZMQNET_RIGHT_SEND, *to, log, ZN_LOG_APPEND, a));
+    }
 }
 
 TEST(only_operators_may_reload)
@@ -259,7 +308,7 @@ static struct driver *open_with_call(const char *target)
 
 static void revoke_key(struct driver *d, uint64_t key)
 {
-    const struct zn_revoked revoked = {.keys = {key}, .n = 1};
+    const struct zn_revoked revoked = {.keys = {{.key = key}}, .n = 1};
     drive(d, (struct zn_event){.type = ZN_EV_REVOKED, .peer = -1, .revoked = &revoked});
 }
 

@@ -135,14 +135,15 @@ static const struct row rows[] = {
      {"clients[0].name: \"a\" is also the name of replicas[0]. Each name must be unique",
       "clients[0].key: \"Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hI... is also the key of "
       "replicas[0]. Each key must be unique",
-      "clients[0].may: \"all\" is not an access right. Use \"status\", \"send\" or \"operate\""}},
+      "clients[0].may: \"all\" is not an access right. Use \"status\", \"read\", \"send\" or "
+      "\"operate\""}},
     {SECURE("", "{}, 1"),
      {"clients[0].name: missing. Use 1 to 64 characters from A-Z a-z 0-9 . _ -",
       "clients[0].key: missing. To create a key, run `zmqnet keys new NAME`",
-      "clients[0].may: missing. Use \"status\", \"send\" or \"operate\"",
+      "clients[0].may: missing. Use \"status\", \"read\", \"send\" or \"operate\"",
       "clients[1].name: missing. Use 1 to 64 characters from A-Z a-z 0-9 . _ -",
       "clients[1].key: missing. To create a key, run `zmqnet keys new NAME`",
-      "clients[1].may: missing. Use \"status\", \"send\" or \"operate\""}},
+      "clients[1].may: missing. Use \"status\", \"read\", \"send\" or \"operate\""}},
 
     /* the replicated log */
     {R("{\"name\": \"a\", \"address\": \"h:1\", \"log\": \"member\", \"lead\": \"last\"}"), {0}},

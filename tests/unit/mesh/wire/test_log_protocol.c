@@ -63,7 +63,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 23);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 24);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
@@ -79,6 +79,20 @@ TEST(a_forwarded_request_names_its_log)
     theirs.log_id = 2;
     theirs.generation = 3;
     assert_request(&ours, &theirs, "08031801b1010200000000000000b80103");
+}
+
+TEST(a_request_carries_its_authority)
+{
+    const struct zn_log_request ours = {
+        .operation = ZN_LOG_QUERY, .timeout_ms = 1, .authority = ZMQNET_AUTHORITY_OPERATOR};
+    Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__QUERY;
+    theirs.timeout_ms = 1;
+    theirs.authority = 2;
+    assert_request(&ours, &theirs, "08031801c00102");
+
+    struct zn_log_request unknown;
+    assert_false(zn_log_request_decode("\x08\x03\x18\x01\xc0\x01\x04", 7, &unknown));
 }
 
 TEST(what_an_append_confirms)
