@@ -265,7 +265,9 @@ def test_a_real_service_raises_both_of_its_alerts(tmp_path):
             mesh.tool("import", "app:Workshop", "-", stdin=line % "true" + line % "false").code == 0
         )
         wait_until(
-            lambda: "zmqnet_service_work_due{" in web.get("alpha", "/metrics").text,
+            lambda: re.search(
+                r'zmqnet_service_work_due{.*kind="timer".*} 1', web.get("alpha", "/metrics").text
+            ),
             20,
             "the backlog is published",
         )

@@ -59,7 +59,7 @@ static void examine_failures(struct zn_findings *f, const struct zmqnet_raft_sta
     if (suspended.items_n > 0)
         ZN_ADVISE(f, "Suspended, and no longer retried: %" PRIu64 " (%s).", suspended.items_n,
                   suspended.functions);
-    const char *option = log->name[0] ? " --log " : "";
+    const char *option = log->name[0] ? " --log-name " : "";
     ZN_ADVISE(f,
               "Read the errors with `zmqnet work%s%s`. Use `zmqnet discard` for work that is no "
               "longer needed. Otherwise remove the cause, and run: zmqnet retry%s%s --all",
@@ -80,7 +80,7 @@ static void examine_waiting(struct zn_findings *f, const struct zmqnet_raft_stat
               "The leader's release lacks the function, or cannot read the arguments (%s). Deploy "
               "a release that can run this work, or remove the work with `zmqnet discard`. To list "
               "it, run: zmqnet work%s%s",
-              waiting.functions, log->name[0] ? " --log " : "", log->name);
+              waiting.functions, log->name[0] ? " --log-name " : "", log->name);
 }
 
 static void examine_attempts(struct zn_findings *f, const char *name,

@@ -326,7 +326,7 @@ static void examine_clocks(struct zn_findings *f, const struct zn_survey_log *r)
             ZN_ADVISE(f,
                       "Timers and retries wait meanwhile. Make sure that the system clocks are "
                       "correct, and then run: zmqnet reset-clock%s%s",
-                      r->log->name[0] ? " --log " : "", r->log->name);
+                      r->log->name[0] ? " --log-name " : "", r->log->name);
         else
             ZN_ADVISE(
                 f, "If the system clocks are wrong, correct them. Otherwise, wait until they catch "

@@ -4,6 +4,7 @@
 import re
 
 from support.browser import Browser
+from support.chores import Chores
 from support.mesh import Mesh
 from support.log import Log
 from support.services import WORKSHOP, Services
@@ -177,3 +178,35 @@ def test_a_service_refuses_a_message_and_answers_an_append():
             send(call, r"entry \d+ in .*: null")
             send("nonsense", r"nonsense alpha refused entry \d+ with code 400: ")
         assert mesh.notes() == {"a": 1}
+
+
+def test_a_follower_shows_the_commands_and_the_backlog_of_the_service():
+    """Commands run only at the leader, so the page must add up the replicas."""
+    with Chores() as mesh:
+        mesh.run(*mesh.names)
+        mesh.wait_complete()
+        leader = mesh.call("later").json["leader"]
+        assert mesh.call("doomed").code == 0
+        follower = min(set(mesh.names) - {leader})
+        with Browser(f"http://localhost:{mesh.web.port[follower]}/") as page:
+
+            def cell(table, function, column):
+                heads, *rows = page.run(
+                    "return [...byId(arguments[0])?.rows ?? []]"
+                    ".map(row => [...row.cells].map(cell => cell.textContent.trim()))",
+                    f"service-{table}-0",
+                ) or [[]]
+                return next((row[heads.index(column)] for row in rows if row[0] == function), None)
+
+            wait_until(lambda: cell("runs", "later", "runs") == "1", 30, "the run is shown")
+            wait_until(lambda: cell("backlog", "work", "pending") == "1", 30, "the timer is shown")
+            wait_until(lambda: cell("backlog", "doomed", "suspended") == "1", 30, "and the task")
+            assert cell("runs", "fail", "rate") == cell("runs", "fail", "failing now") == "0 /s"
+
+            def shows_failures():
+                mesh.call("fail")
+                return all(cell("runs", "fail", c) != "0 /s" for c in ("rate", "failing now"))
+
+            wait_until(shows_failures, 30, "the rates are shown")
+            assert cell("runs", "fail", "failed") != "0" and cell("runs", "work", "failed") == "0"
+            assert page.complaints() == []
