@@ -62,6 +62,7 @@ class Jobs:
 def start(**options):
     return zmqnet.open(Jobs, name="alpha", data_dir="alpha", timeout=60, **options)
 """
+# This program needs release 0.4.0, because it patches a module of that release.
 WRITE = """
 # The idempotency key is dated in the year 2096, because it would otherwise expire after a day.
 from zmqnet.service import idempotency

@@ -249,11 +249,7 @@ class Jobs(Services):
 
     def work(self):
         """By the argument `name`, or else by the function."""
-        return {
-            item["args"].get("name", item["call"]): item
-            for state in ("pending", "running", "suspended")
-            for item in self.read({"admin": "list", "state": state}, log="Jobs")["items"]
-        }
+        return {item["args"].get("name", item["call"]): item for item in self.stored(log="Jobs")}
 
     def wait_finished(self, names):
         wait_until(
@@ -311,10 +307,8 @@ def test_a_service_keeps_its_timers_and_tasks(jobs):
     jobs.wait_finished(finished)
 
     suspended = {"suspended timer", "suspended task"}
-    assert (
-        jobs.append({"admin": "retry", "ids": [work[name]["id"] for name in suspended]}, log="Jobs")
-        == 2
-    )
+    retried = jobs.zmqnet("retry", "--json", *(work[name]["id"] for name in suspended))
+    assert retried.json["changed"] == 2
     jobs.wait_finished(finished | suspended)
 
     jobs.restart(hours_later=24.5)

@@ -6,7 +6,7 @@ import json
 import os
 import sys
 
-from support import env, proc, python
+from support import env, proc, python, wire
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -72,10 +72,33 @@ class Workshop:
         finally:
             obey(name, code)
 """
+AUTHORITY_OPERATOR = 2
 ENVIRONMENT = python.ENVIRONMENT | {
     "PATH": f"{env.ZMQNET.parent}{os.pathsep}{os.environ['PATH']}",
     "ZMQNET_PEERS": "peers.json",
 }
+
+
+def as_operator(mesh, request, log=None, via="alpha"):
+    """Sends a request of the tools as it is, which no public function does. Returns the code and
+    the reply."""
+    message = wire.proto("zmqnet_log").Request(
+        operation="APPEND",
+        log=log,
+        authority=AUTHORITY_OPERATOR,
+        body=json.dumps(request).encode(),
+        since=1,
+        timeout_ms=60_000,
+        leader_wait_ms=60_000,
+    )
+    with mesh.client(via) as client:
+        fields = {"channel": wire.LOG_CHANNEL, "target": via, "budget_ms": 60_000}
+        answer = client.ask(
+            client.submit_body("", message=message.SerializeToString(), **fields), 70
+        )
+    response = wire.log_response(answer)
+    assert response.operation and not response.status, answer
+    return response.code, response.reply.decode()
 
 
 class Services(Mesh):
@@ -141,6 +164,21 @@ class Services(Mesh):
 
         return wait_until(answered, 60, f"an answer to {request}")[0]
 
+    def operate(self, request, log="Workshop"):
+        """Appends a request of the tools. Raises Refused, as append() does."""
+        via = next(name for name, server in self.servers.items() if server.code is None)
+        code, reply = as_operator(self, request, log, via)
+        if code:
+            raise self._package.Refused(code, reply)
+        return json.loads(reply)
+
+    def stored(self, state="any", log="Workshop"):
+        """The timers and tasks that `zmqnet work` lists."""
+        command = "work", "--log", log, "--state", state, "--json"
+        return wait_until(
+            lambda: (done := self.zmqnet(*command, seconds=70)).code == 0 and done, 60, "a list"
+        ).jsons
+
     def leader(self, log="Workshop"):
         def known():
             for name in self.names:
@@ -159,14 +197,11 @@ class Services(Mesh):
         return self.read({"call": "notes"})
 
     def items(self, state):
-        return {
-            item["args"]["name"]: item
-            for item in self.read({"admin": "list", "state": state})["items"]
-        }
+        return {item["args"]["name"]: item for item in self.stored(state)}
 
     def attempts(self):
         path = self.dir / "attempts"
         return path.read_text().split() if path.exists() else []
 
     def wait_drained(self):
-        wait_until(lambda: self.read({"admin": "backlog"}) == [], 60, "all work is done")
+        wait_until(lambda: not self.stored(), 60, "all work is done")

@@ -91,9 +91,9 @@ class Driver:
         self.send(request, **members)
         return self.receive()
 
-    def sandbox(self, service):
+    def sandbox(self, service, **options):
         """Creates the sandbox. If there is one already, upgrades it to this service."""
-        self.ask("sandbox", service=service)
+        self.ask("sandbox", service=service, **options)
         return self
 
     def open(self, service, **options):
@@ -115,6 +115,10 @@ class Driver:
         """Sends bytes or JSON with the client's `append` or `read`. Returns the reply's JSON."""
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         return json.loads(self.ask("raw", kind=kind, hex=data.hex()))
+
+    def operator(self, name, **options):
+        """Calls that method of `service.operator`."""
+        return self.ask("operator", name=name, options=options)
 
     def close(self):
         self.ask("close")

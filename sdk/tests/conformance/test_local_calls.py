@@ -123,7 +123,8 @@ def test_the_directory_may_have_a_long_path(mesh, start, tool):
     directory = str(mesh.dir / ("d" * 200) / ("e" * 200))
     first, second = (start(before=container(), data_dir=directory).ready() for _ in range(2))
     assert [add(first, "tea"), add(second, "rum")] == [1, 2]
-    assert tool("work", "Shop", "--data", directory).code == 0
+    assert tool("export", "Shop", "-", "--data", directory).code == 0
+    zmqnet(mesh, "work", "--data", directory)
 
 
 # ---- releases ----
@@ -176,7 +177,9 @@ def test_a_script_and_the_tools_need_only_the_directory(mesh, start, tool):
         zmqnet(mesh, "wait", "--log", "-t", "60s", "--data", directory)
     exported = tool("export", "Shop", "-", "--data", mesh.dir / "bravo")
     assert exported.code == 0 and '"tea"' in exported.out, exported
-    assert tool("work", "Shop", ZMQNET_DATA=mesh.dir / "charlie").code == 0
+    assert tool("export", "Shop", "-", ZMQNET_DATA=mesh.dir / "charlie").code == 0
+    listed = proc.zmqnet("work", cwd="/", extra_env={"ZMQNET_DATA": str(mesh.dir / "charlie")})
+    assert listed.code == 0, listed
 
 
 def test_a_peers_file_or_a_key_outranks_the_variable(mesh, start, tool):

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from support import env
 from support.mesh import Mesh
+from support.services import as_operator
 from support.wait import wait_until
 
 from .harness import LANGUAGES, CallError, Driver, op
@@ -105,12 +106,17 @@ def other(language):
     return LANGUAGES[1 - LANGUAGES.index(language)]
 
 
-def load(driver, *lines, header=None):
-    while not driver.raw("append", {"admin": "begin_import", "id": "i", "header": header}):
+def load(site, *lines, header=None):
+    def ask(request, **members):
+        code, reply = as_operator(site.mesh, {"admin": request, "id": "i", **members})
+        if code:
+            raise CallError("Refused", code, reply)
+        return json.loads(reply)
+
+    while not ask("begin_import", header=header):
         pass
-    text = "".join(json.dumps(line) + "\n" for line in lines)
-    driver.raw("append", {"admin": "import", "id": "i", "text": text})
-    driver.raw("append", {"admin": "finish_import", "id": "i"})
+    ask("import", text="".join(json.dumps(line) + "\n" for line in lines))
+    ask("finish_import")
 
 
 def header_of(site):
@@ -196,7 +202,7 @@ def test_a_replica_refuses_half_of_a_pair_from_any_client(site, language):
         assert caught.value.code == 400
     assert driver.raw("append", call_of(VALUE, "\U0001f600")) == "\U0001f600"
     with fails(f"line 1.*{HALF}", "Refused"):
-        load(driver, row_line("\ud83d"))
+        load(site, row_line("\ud83d"))
 
 
 def test_the_optional_names_of_a_call_may_be_anything(site, language):
@@ -311,11 +317,11 @@ def test_node_does_not_import_what_it_would_misread(site):
     for number in LARGE_INTEGERS:
         for line in row_line(number), row_line(0, number):
             with fails("line 1.*round", "Refused"):
-                load(node, line, header=header)
+                load(site, line, header=header)
     header["fields"]["times"] = json.loads(json.dumps(header["fields"]["rows"]))
     header["fields"]["times"]["type"][0]["key"] = [{"kind": "date-time"}]
     with fails("times was created by Python", "Refused"):
-        load(node, row_line(0, "2030-01-01T00:00:00Z") | {"table": "times"}, header=header)
+        load(site, row_line(0, "2030-01-01T00:00:00Z") | {"table": "times"}, header=header)
 
 
 # ---- from Node.js to Python ----
@@ -359,7 +365,7 @@ def test_an_old_record_with_half_of_a_pair(site):
     """0.4.0 stored such records, and only the import of an export can still create one."""
     node = site.run("node", service())
     field = {"type": "field", "name": "note", "value": "\ud83d"}
-    load(node, row_line("\ud83d"), field, header=header_of(site))
+    load(site, row_line("\ud83d"), field, header=header_of(site))
     assert node.command(visit(), op.list(get(), NOTE)) == ["\ud83d", "\ud83d"]
 
     python = site.run("python", service())

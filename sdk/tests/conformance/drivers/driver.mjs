@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* The driver of the package for Node.js. ../README.md describes its requests and instructions. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, unlinkSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, unlinkSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import * as zmqnet from "zmqnet";
 import { MeshError, Refused, Replica, index, open, service, sql, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 
 const ROUNDS_MAX = 1000000;
+const POLL_MS = 20;
 const BOUNDS = { gt: "gt", ge: "gte", lt: "lt", le: "lte" };
 
 const mapValues = (object, convert) =>
@@ -14,20 +18,76 @@ const mapValues = (object, convert) =>
 
 /* ---- the service ---- */
 
-/* Node.js has no types at run time. So only the constraint "natural" needs a schema. */
+/* Returns a function that says what is wrong with a value, if the type has a constraint. */
+function checkOf(type) {
+    if (type === "natural") return (value) => !(value >= 0) && "it is negative";
+    if (typeof type !== "string" || !type.includes("|")) return undefined;
+    return (value) => value != null && !type.split("|").includes(value) && `it is not ${type}`;
+}
+
+/* Node.js has no types at run time. So only constraints and enums need a schema. */
 function schemaOf(row) {
-    const naturals = Object.keys(row).filter((name) => row[name] === "natural");
-    if (naturals.length === 0) return undefined;
+    const checks = Object.entries(mapValues(row, checkOf)).filter(([, check]) => check);
+    if (checks.length === 0) return undefined;
     const validate = (value) => {
-        const name = naturals.find((name) => !(value[name] >= 0));
-        return name ? { issues: [{ message: "it is negative", path: [name] }] } : { value };
+        const issues = checks
+            .map(([name, check]) => ({ message: check(value[name]), path: [name] }))
+            .filter(({ message }) => message);
+        return issues.length > 0 ? { issues } : { value };
     };
     return { "~standard": { version: 1, vendor: "suite", validate } };
 }
 
-function makeService({ name = "Suite", tables, fields = {}, indexes = {} }) {
+const tenant = new AsyncLocalStorage();
+
+function record(event, { id, attempt }, members) {
+    const line = JSON.stringify({ event, id, attempt, pid: process.pid, ...members });
+    appendFileSync("attempts", `${line}\n`);
+}
+
+/* The interpreter is synchronous, so only the instructions at the top of a program can wait. */
+async function attempt({ program }, task) {
+    record("start", task, { inherited: tenant.getStore() ?? null });
+    tenant.enterWith(task.id);
+    const evaluate = interpreter(null, new Map(), program, task);
+    try {
+        for (const instruction of JSON.parse(program).slice(1)) await evaluate(instruction);
+    } catch (error) {
+        record("raise", task);
+        throw error;
+    }
+    record("return", task);
+}
+
+/* The options of service() for the further commands, the periodic commands and the tasks. */
+function makeWork({ commands = {}, periodic = {}, tasks = {}, choice }) {
+    const run = (state, program) =>
+        void interpreter(state, new Map(), program)(JSON.parse(program));
+    const work = { commands: {}, periodic: {}, tasks: {}, args: {} };
+    for (const [name, { internal }] of Object.entries(commands)) {
+        work.commands[name] = function ({ program }) {
+            run(this, program);
+        };
+        if (internal) (work.internal ??= []).push(name);
+    }
+    for (const [name, { program, ...options }] of Object.entries(periodic)) {
+        work.commands[name] = function () {
+            run(this, JSON.stringify(program));
+        };
+        work.periodic[name] = options.every ? { ...options, every: 1000 * options.every } : options;
+    }
+    for (const [name, options] of Object.entries(tasks))
+        work.tasks[name] = { ...translate(options), run: attempt };
+    if (checkOf(choice))
+        for (const name of Object.keys({ ...commands, ...tasks }))
+            work.args[name] = schemaOf({ choice });
+    return work;
+}
+
+function makeService({ name = "Suite", tables, fields = {}, indexes = {}, ...more }) {
+    const work = makeWork(more);
     function interpret({ program }) {
-        return JSON.stringify(plain(interpreter(this)(JSON.parse(program))));
+        return JSON.stringify(plain(interpreter(this, new Map(), program)(JSON.parse(program))));
     }
     function relay({ program, value }) {
         return interpreter(this, new Map([["value", value]]))(JSON.parse(program));
@@ -42,7 +102,8 @@ function makeService({ name = "Suite", tables, fields = {}, indexes = {} }) {
             const declare = ({ table, fields, unique }) => index(state[table], fields, { unique });
             return { ...state, ...mapValues(indexes, declare) };
         },
-        commands: { command: interpret, relay },
+        ...work,
+        commands: { command: interpret, relay, ...work.commands },
         queries: { query: interpret },
     });
 }
@@ -63,7 +124,17 @@ function search(source, values, { reverse, ...bounds }) {
     return reverse ? range.reverse() : range;
 }
 
-function interpreter(state, variables = new Map()) {
+async function until(path, signal = undefined) {
+    while (!existsSync(path)) await sleep(POLL_MS, null, { signal });
+}
+
+function raise(error) {
+    throw error;
+}
+
+const whenOf = (when) => (when instanceof Date ? when : 1000 * when);
+
+function interpreter(state, variables, program = undefined, task = undefined) {
     /* These get the values of their operands. */
     const functions = {
         do: (...values) => values.at(-1),
@@ -105,6 +176,20 @@ function interpreter(state, variables = new Map()) {
         keys: (found) => [...found.keys()],
         rows: (found) => [...found],
         page: (found, limit, cursor) => Object.values(found.keys().page(limit, cursor)),
+        now: () => zmqnet.context().time,
+        program: () => program,
+        exists: existsSync,
+        raise: (text) => raise(new Error(text)),
+        set_timer: (key, when, name, args) => zmqnet.setTimer(key, whenOf(when), name, args),
+        enqueue: zmqnet.enqueue,
+        attempt_number: () => task.attempt,
+        call: (name, args) => task.service[name](args),
+        retry: (after, text) => raise(new zmqnet.Retry(whenOf(after), text)),
+        fail_for_good: (text) => raise(new zmqnet.PermanentFailure(text)),
+        until: (path) => until(path, task.signal),
+        until_interrupted: () => until("", task.signal).catch(() => {}),
+        hang: (path) => until(path),
+        die: () => process.kill(process.pid, "SIGKILL"),
     };
 
     /* These evaluate their operands by themselves. */
@@ -164,6 +249,11 @@ function translate(options) {
     return Object.fromEntries(entries);
 }
 
+function withSnakeCase(result) {
+    const snakeCase = (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    return JSON.parse(JSON.stringify(result).replace(/"\w+":/g, snakeCase));
+}
+
 let handle;
 let pending; // the command of `begin`
 
@@ -173,8 +263,9 @@ async function call({ request, program, options }) {
 }
 
 const requests = {
-    sandbox({ service }) {
-        handle = (handle ? handle.upgrade : sandbox)(makeService(service));
+    sandbox({ service, time }) {
+        const options = time ? { time: new Date(time) } : {};
+        handle = (handle ? handle.upgrade : sandbox)(makeService(service), options);
     },
     async open({ service, options }) {
         handle = await open(makeService(service), translate(options));
@@ -200,12 +291,17 @@ const requests = {
     backup: ({ path }) => handle.client.backup(path),
     sql: ({ query }) => sql(handle, query),
     async health({ request: _, ...options }) {
-        const snakeCase = (key) => key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-        const health = await handle.health(translate(options));
-        return JSON.parse(JSON.stringify(health).replace(/"\w+":/g, snakeCase));
+        return withSnakeCase(await handle.health(translate(options)));
     },
     is_replica: () => handle.isReplica,
-    advance: ({ seconds }) => handle.advance(1000 * seconds),
+    advance: ({ request: _, seconds, ...options }) =>
+        handle.advance(1000 * seconds, translate(options)),
+    work: () => handle.work(),
+    call: ({ name, args }) => handle[name](args),
+    async operator({ name, options }) {
+        if (name === "reset_clock") return (await handle.operator.resetClock()) / 1000;
+        return withSnakeCase(await handle.operator[name](options));
+    },
     gate({ path }) {
         const { ask } = Replica.prototype;
         Replica.prototype.ask = async function (name, message, options) {

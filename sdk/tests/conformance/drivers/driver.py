@@ -2,6 +2,8 @@
 """The driver of the package for Python. ../README.md describes its requests and instructions."""
 
 import concurrent.futures
+import contextlib
+import contextvars
 import copy
 import dataclasses
 import datetime
@@ -12,6 +14,7 @@ import re
 import os
 import pathlib
 import signal
+import subprocess
 import sys
 import threading
 import typing
@@ -22,6 +25,7 @@ import zmqnet
 import zmqnet.testing
 
 ROUNDS_MAX = 1_000_000
+POLL_SECONDS = 0.02
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 TYPES = {
@@ -50,6 +54,8 @@ def annotation_of(described, has_dicts=False, defaults={}):
         return dataclasses.make_dataclass(
             "Row", [(n, t, defaults[n]) if n in defaults else (n, t) for n, t in fields.items()]
         )
+    if "|" in described:
+        return typing.Literal[tuple(described.split("|"))]
     annotation = TYPES[described.rstrip("?")]
     return typing.Optional[annotation] if described.endswith("?") else annotation
 
@@ -66,6 +72,61 @@ def column(row, field):
     for name in field.lstrip("-").split("."):
         row = row[name]
     return -row if field.startswith("-") else row
+
+
+tenant = contextvars.ContextVar("tenant", default=None)
+of_thread = threading.local()
+
+
+def record(event, task, **members):
+    line = {"event": event, "id": task.id, "attempt": task.attempt, "pid": os.getpid(), **members}
+    with open("attempts", "a") as file:
+        file.write(json.dumps(line) + "\n")
+
+
+def make_work(described, row_types):
+    """The further commands, the periodic commands and the tasks."""
+    members = {}
+
+    def run(state, program, task=None):
+        Interpreter(state, row_types, members, program, task).evaluate(json.loads(program))
+
+    def declare(name, function, decorator, **annotations):
+        function.__name__ = function.__qualname__ = name
+        function.__annotations__ = annotations | {"return": None}
+        members[name] = decorator(function)
+
+    choice_type = typing.Optional[annotation_of(described.get("choice", "str"))]
+    for name, options in described.get("commands", {}).items():
+
+        def command(self, program, choice=None):
+            run(self, program)
+
+        declare(name, command, zmqnet.command(**options), program=str, choice=choice_type)
+
+    def declare_periodic(name, program, every=None, cron=None, **options):
+        decorator = zmqnet.periodic(every or cron, **options)
+        declare(name, lambda self: run(self, json.dumps(program)), decorator)
+
+    for name, options in described.get("periodic", {}).items():
+        declare_periodic(name, **options)
+
+    for name, options in described.get("tasks", {}).items():
+
+        def attempt(task, program, choice=None):
+            thread = vars(of_thread).setdefault("name", task.id)
+            record("start", task, inherited=tenant.get(), thread=thread)
+            tenant.set(task.id)
+            try:
+                run(None, program, task)
+            except BaseException:
+                record("raise", task)
+                raise
+            record("return", task)
+
+        annotations = {"task": zmqnet.Task, "program": str, "choice": choice_type}
+        declare(name, attempt, zmqnet.task(**options), **annotations)
+    return members
 
 
 def make_service(described):
@@ -85,8 +146,11 @@ def make_service(described):
             unique=index.get("unique", False),
         )
 
+    members.update(make_work(described, row_types))
+
     def interpret(state, program):
-        return json.dumps(plain(Interpreter(state, row_types).evaluate(json.loads(program))))
+        interpreter = Interpreter(state, row_types, members, program)
+        return json.dumps(plain(interpreter.evaluate(json.loads(program))))
 
     def command(self, program: str) -> str:
         return interpret(self, program)
@@ -141,8 +205,26 @@ def refuse(code, text):
     raise zmqnet.Refused(code, text)
 
 
+def throw(error):
+    raise error
+
+
+def until(path):
+    while not os.path.exists(path):
+        threading.Event().wait(POLL_SECONDS)
+
+
+def until_interrupted():
+    with contextlib.suppress(BaseException):
+        until("")
+
+
+def until_in_spite_of_interruptions(path):
+    subprocess.run(["sh", "-c", f'until [ -e "$0" ]; do sleep {POLL_SECONDS}; done', path])
+
+
 class Interpreter:
-    def __init__(self, state, row_types):
+    def __init__(self, state, row_types, members=None, program=None, task=None):
         self._variables = variables = {}
 
         def source(name):
@@ -191,6 +273,22 @@ class Interpreter:
             "keys": lambda found: list(found.keys()),
             "rows": list,
             "page": lambda found, limit, cursor: found.keys().page(limit, cursor),
+            "now": lambda: zmqnet.context().time,
+            "program": lambda: program,
+            "exists": os.path.exists,
+            "raise": lambda text: throw(OSError(text)),
+            "set_timer": lambda key, when, name, args: zmqnet.set_timer(
+                key, when, members[name], **args
+            ),
+            "enqueue": lambda name, args: zmqnet.enqueue(members[name], **args),
+            "attempt_number": lambda: task.attempt,
+            "call": lambda name, args: task.call(members[name], **args),
+            "retry": lambda after, text: throw(zmqnet.Retry(after, text)),
+            "fail_for_good": lambda text: throw(zmqnet.PermanentFailure(text)),
+            "until": until,
+            "until_interrupted": until_interrupted,
+            "hang": until_in_spite_of_interruptions,
+            "die": lambda: os.kill(os.getpid(), signal.SIGKILL),
         }
 
     def evaluate(self, expression):
@@ -243,10 +341,11 @@ class Interpreter:
 class Driver:
     handle = None
 
-    def sandbox(self, service):
+    def sandbox(self, service, time=None):
         cls = make_service(service)
         deploy = self.handle.upgrade if self.handle else zmqnet.testing.Sandbox
-        self.handle, self.service = deploy(cls), cls
+        options = {"time": datetime.datetime.fromisoformat(time)} if time else {}
+        self.handle, self.service = deploy(cls, **options), cls
 
     def open(self, service, options):
         self.service = make_service(service)
@@ -292,8 +391,18 @@ class Driver:
     def is_replica(self):
         return self.handle.is_replica
 
-    def advance(self, seconds):
-        self.handle.advance(seconds)
+    def advance(self, seconds, **options):
+        self.handle.advance(seconds, **options)
+
+    def work(self):
+        return self.handle.work()
+
+    def call(self, name, args):
+        return self.handle.call(getattr(self.service, name), **args)
+
+    def operator(self, name, options):
+        result = getattr(self.handle.operator, name)(*options.pop("ids", ()), **options)
+        return result.total_seconds() if isinstance(result, datetime.timedelta) else result
 
     def gate(self, path):
         ask = zmqnet.Replica.ask

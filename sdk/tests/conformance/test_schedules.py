@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: MIT
+"""When timers, periodic commands and tasks run, and run again: docs/guides/timers-and-tasks.md.
+These scenarios use sandboxes, so every time in them is simulated."""
+
+import pytest
+
+from .harness import CallError, op
+from .work import BROKEN, DAY, HOUR, NOTE, NOTES_N, REFUSED
+from .work import again, events, noted, ring, seconds_of, service, task, timer
+
+pytestmark = pytest.mark.limit(120)
+
+START = seconds_of("2030-01-01T00:00:00Z")  # of a sandbox
+
+
+def advance(driver, seconds):
+    driver.ask("advance", seconds=seconds, ignore_failures=True)
+
+
+def work(driver):
+    return {item["id"]: item for item in driver.ask("work")}
+
+
+# ---- a schedule outlives a bad run ----
+
+
+@pytest.mark.quick
+def test_a_periodic_command_runs_again_after_any_number_of_failures(mesh, driver):
+    driver.sandbox(service(periodic={"sweep": {"every": 60, "program": op.do(NOTE, BROKEN)}}))
+    advance(driver, 3 * HOUR - 0.001)
+    [item] = driver.ask("work")
+    assert item["state"] == "pending" and "out of order" in item["error"]
+    assert item["failures"] > 110, "a timer would be suspended by now"
+    (mesh.dir / "fixed").touch()
+    advance(driver, 121)
+    assert noted(driver) == [START + 3 * HOUR + 60 * i for i in range(3)]
+    assert work(driver)["periodic:sweep"]["failures"] == 0
+
+
+def test_a_refusal_ends_a_timer_but_only_one_run_of_a_periodic_command(mesh, driver):
+    driver.sandbox(service(periodic={"sweep": {"every": 60, "program": op.do(NOTE, REFUSED)}}))
+    driver.command(timer("once", 1, NOTE, REFUSED))
+    driver.ask("advance", seconds=150)
+    (mesh.dir / "fixed").touch()
+    driver.ask("advance", seconds=60)
+    assert noted(driver) == [START + 180] and list(work(driver)) == ["periodic:sweep"]
+
+
+def test_a_chain_of_timers_survives_a_refusal(mesh, driver):
+    """A refusal also rolls back the next timer, so the refused timer must stay."""
+    reports = {"reports": {"key": "int", "row": {"night": "int"}}}
+    by_night = {"by_night": {"table": "reports", "fields": ["night"], "unique": True}}
+    driver.sandbox(service(reports, indexes=by_night))
+    report = op.set("reports", NOTES_N, {"night": NOTES_N})
+    driver.command(
+        op.set("reports", -1, {"night": 2}),
+        timer("nightly", DAY, again("nightly", DAY), report, NOTE),
+    )
+    advance(driver, 3 * DAY + HOUR)
+    item = work(driver)["timer:nightly"]
+    assert driver.query(NOTES_N) == 2
+    assert item["state"] == "pending" and item["failures"] >= 5 and "by_night" in item["error"]
+    driver.command(op.delete("reports", -1))
+    advance(driver, 2 * DAY + HOUR)
+    assert driver.query(NOTES_N) == 5
+
+
+# ---- cron ----
+
+BERLIN = "Europe/Berlin"  # in 2030, its clocks change at 01:00 UTC on 31 March and on 27 October
+# The expression, the zone, the start, and the next runs. All times are in UTC.
+SCHEDULES = [
+    ("0 3 * * *", None, "01-01T03:00", "01-02T03:00 01-03T03:00"),
+    ("30 2 * * *", BERLIN, "03-30T00:00", "03-30T01:30 03-31T01:00 04-01T00:30"),
+    ("0 3 * * *", BERLIN, "03-30T00:00", "03-30T02:00 03-31T01:00 04-01T01:00"),
+    ("0,30 2 * * *", BERLIN, "03-31T00:00", "03-31T01:00 04-01T00:00 04-01T00:30"),
+    ("30 2 * * *", BERLIN, "10-26T00:00", "10-26T00:30 10-27T00:30 10-28T01:30"),
+    ("0 2 * * *", BERLIN, "10-26T12:00", "10-27T00:00 10-28T01:00"),
+    ("0 3 * * *", BERLIN, "10-26T00:00", "10-26T01:00 10-27T02:00 10-28T02:00"),
+    ("30 2 * * *", BERLIN, "10-27T01:10", "10-28T01:30"),  # starts in the repeated hour
+    ("30 * * * *", BERLIN, "03-31T00:00", "03-31T00:30 03-31T01:30 03-31T02:30"),
+    ("30 * * * *", BERLIN, "10-27T00:00", "10-27T00:30 10-27T01:30 10-27T02:30"),
+    # Midnight is skipped in Santiago, and the clocks of Lord Howe change by half an hour.
+    ("0 0 * * *", "America/Santiago", "09-07T00:00", "09-07T04:00 09-08T04:00 09-09T03:00"),
+    ("15 2 * * *", "Australia/Lord_Howe", "10-05T00:00", "10-05T15:30 10-06T15:15"),
+    ("45 1 * * *", "Australia/Lord_Howe", "04-06T00:00", "04-06T14:45 04-07T15:15"),
+    # As in cron, a day matches if its number or its weekday does. Sunday is 0 or 7.
+    ("0 0 9 * fri", None, "01-01T00:00", "01-04T00:00 01-09T00:00 01-11T00:00"),
+    ("0 8-12/4 * feb 7", None, "01-01T00:00", "02-03T08:00 02-03T12:00 02-10T08:00"),
+]
+
+
+def with_cron(cron, zone=None):
+    options = {"cron": cron, "program": NOTE} | ({"timezone": zone} if zone else {})
+    return service(periodic={"report": options})
+
+
+@pytest.mark.parametrize("cron, zone, start, runs", SCHEDULES)
+def test_a_cron_expression_follows_the_clocks_of_its_zone(driver, cron, zone, start, runs):
+    start = f"2030-{start}:00+00:00"
+    runs = [seconds_of(f"2030-{run}:00Z") for run in runs.split()]
+    driver.sandbox(with_cron(cron, zone), time=start)
+    driver.ask("advance", seconds=runs[-1] - seconds_of(start))
+    assert noted(driver) == runs
+
+
+def test_a_wrong_schedule_is_refused_when_the_service_is_defined(driver):
+    for cron in "daily", "* * * *", "* * * * * *", "60 * * * *", "0 0 30 2 *":
+        with pytest.raises(CallError) as raised:
+            driver.sandbox(with_cron(cron))
+        assert cron in raised.value.text
+    with pytest.raises(CallError, match="Europe/Atlantis"):
+        driver.sandbox(with_cron("0 3 * * *", "Europe/Atlantis"))
+
+
+def test_a_deploy_moves_the_next_run_to_its_new_schedule(driver):
+    driver.sandbox(with_cron("0 3 * * *")).ask("advance", seconds=HOUR)
+    driver.sandbox(with_cron("0 5 * * *")).ask("advance", seconds=DAY)
+    assert noted(driver) == [START + 5 * HOUR]
+
+
+# ---- retries ----
+
+
+def test_failing_work_is_retried_for_about_three_days_and_not_in_step(mesh, driver):
+    driver.sandbox(service(tasks={"mail": {}}))
+    driver.command(
+        *(work for i in range(3) for work in (timer(f"t{i}", 0, BROKEN), task("mail", BROKEN)))
+    )
+    advance(driver, 0)
+    first_retries = {seconds_of(item["due"]) - START for item in driver.ask("work")}
+    assert len(first_retries) == 6 and all(0.5 <= delay <= 1 for delay in first_retries)
+    advance(driver, 2.5 * DAY)
+    assert [item["state"] for item in driver.ask("work")] == ["pending"] * 6
+    advance(driver, 1.5 * DAY)
+    outcomes = [(item["state"], item["failures"]) for item in driver.ask("work")]
+    assert outcomes == [("suspended", 110)] * 6
+    assert len(events(mesh, "start")) == 3 * 110
+
+
+@pytest.mark.quick
+def test_a_task_names_the_time_of_its_retry(driver):
+    driver.sandbox(service(tasks={"mail": {"attempts": 3}}))
+    delays = {1: 90, 2: op.time(1000 * int(START + DAY)), 3: 1}
+    retries = [
+        op.when(op.attempt_number(), n, op.retry(when, "busy")) for n, when in delays.items()
+    ]
+    driver.command(task("mail", ring(NOTE), *retries))
+    advance(driver, 2 * DAY)
+    assert noted(driver) == [START, START + 90, START + DAY]
+    [item] = driver.ask("work")
+    assert (item["state"], item["failures"]) == ("suspended", 3) and "busy" in item["error"]
+
+
+def test_a_permanent_failure_is_not_retried(mesh, driver):
+    driver.sandbox(service(tasks={"mail": {}}))
+    driver.command(task("mail", op.fail_for_good("no such address")))
+    with pytest.raises(CallError, match="^Failed: .*no such address"):
+        driver.ask("advance", seconds=0)
+    driver.ask("advance", seconds=DAY)
+    [item] = driver.ask("work")
+    assert (item["state"], item["failures"]) == ("suspended", 1)
+    assert "no such address" in item["error"] and len(events(mesh, "start")) == 1
+
+
+# ---- rollbacks ----
+
+
+def club(plan):
+    """Each kind of work stores or reads a value of the type `plan`."""
+    members = {"members": {"key": "str", "row": {"plan": plan}}}
+    bill = {"every": HOUR, "program": op.do(op.field(op.get("members", "ada"), "plan"), NOTE)}
+    return service(members, choice=plan, tasks={"mail": {"attempts": 1}}, periodic={"bill": bill})
+
+
+@pytest.mark.parametrize(
+    "old, new, value",
+    [("free|gold", "free|gold|team", "team"), ("natural", "int", -1)],
+    ids=["enum member", "looser constraint"],
+)
+def test_work_that_only_a_later_release_can_read_waits_for_it(driver, old, new, value):
+    driver.sandbox(club(old)).sandbox(club(new))
+    driver.command(
+        op.set("members", "ada", {"plan": value}),
+        timer("argument", 1, NOTE, choice=value),
+        timer("row", 1, op.field(op.get("members", "ada"), "plan"), NOTE),
+        task("mail", ring(NOTE), choice=value),
+    )
+    driver.sandbox(club(old)).ask("advance", seconds=HOUR + 60)  # which raises after a failure
+    assert driver.query(NOTES_N) == 0
+    assert [(item["state"], item["failures"]) for item in driver.ask("work")] == [
+        ("pending", 0)
+    ] * 4
+    driver.sandbox(club(new)).ask("advance", seconds=60)
+    assert driver.query(NOTES_N) == 4 and list(work(driver)) == ["periodic:bill"]
+
+
+# ---- rights ----
+
+
+def test_a_sandbox_runs_internal_commands_for_timers_and_tasks(driver):
+    driver.sandbox(service(tasks={"mail": {}}))
+    driver.command(timer("a", 1, NOTE), task("mail", ring(NOTE)))
+    driver.ask("advance", seconds=1)
+    assert noted(driver) == [START, START + 1]
