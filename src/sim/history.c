@@ -13,7 +13,8 @@ struct position {
     struct sim_state after;
     const struct sim_host *applied_by; /* first */
     uint64_t applied_us;
-    uint64_t time_us; /* of its entry; 0 if that was last applied from a backup */
+    uint64_t time_us;  /* of its entry; 0 if that was last applied from a backup */
+    uint64_t reset_us; /* the earliest time to which the log was reset before the next append */
 };
 
 struct history {
@@ -92,7 +93,7 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
         history->list =
             sim_grow(history->list, &history->capacity, history->length + 1, sizeof *history->list);
         history->list[history->length++] =
-            (struct position){append, at->state, at->host, sim_now_us(), 0};
+            (struct position){append, at->state, at->host, sim_now_us(), 0, UINT64_MAX};
         append->position = position;
     }
     const struct position *first = &history->list[position - 1];
@@ -113,12 +114,21 @@ void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *
     struct position *list = histories[at->number].list;
     uint64_t i = at->state.length - 1;
     list[i].time_us = entry->time_us;
-    if (i > 0 && list[i - 1].after.log_id == entry->log_id && entry->time_us < list[i - 1].time_us)
+    if (i > 0 && list[i - 1].after.log_id == entry->log_id &&
+        entry->time_us < sim_min(list[i - 1].time_us, list[i - 1].reset_us))
         SIM_FAIL(TIME, at->host, "log %u: the time goes back at entry %" PRIu64, at->number,
                  entry->index);
     if (entry->time_us > sim_world.highest_times_us[at->number])
         SIM_FAIL(TIME, at->host, "log %u: entry %" PRIu64 " has a time that no leader has given",
                  at->number, entry->index);
+}
+
+void sim_history_reset_time(const struct sim_host_log *at, const struct zmqnet_entry *entry)
+{
+    if (at->state.length == 0)
+        return;
+    struct position *last = &histories[at->number].list[at->state.length - 1];
+    last->reset_us = sim_min(last->reset_us, entry->time_us);
 }
 
 void sim_history_read(const struct sim_host_log *at, uint64_t floor, const struct sim_state *result)

@@ -36,8 +36,11 @@ void sim_history_state(const struct sim_host_log *at, const struct sim_state *st
  * checked, and the new state is `at->state`. */
 void sim_history_applied(const struct sim_host_log *at, struct sim_append *append);
 /* Checks that a leader has assigned the entry's time, and that the time is not before that of the
- * previous append. Call this after sim_history_applied(), unless the entry comes from a backup. */
+ * previous append or of a reset since then. Call this after sim_history_applied(), unless the entry
+ * comes from a backup. */
 void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *entry);
+/* Records that an entry after the replica's last append has set the log's time back. */
+void sim_history_reset_time(const struct sim_host_log *at, const struct zmqnet_entry *entry);
 
 /* These three functions check a result that a client has received: an acknowledged append, an
  * append that was "never applied", and a read. */

@@ -16,6 +16,7 @@
 #include "sim/transactions.h"
 #include "sim/verdict.h"
 #include "sim/watchers.h"
+#include "sim/work.h"
 #include "sim/workload.h"
 
 /* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
@@ -70,6 +71,7 @@ static void draw(struct sim_plan *plan, uint32_t seed)
         sim_swarm_vary(plan, seed);
     }
     sim_swarm_draw_program_kind(plan);
+    sim_swarm_draw_core(plan);
     sim_swarm_draw_health(plan);
     sim_swarm_draw_runner(plan);
     sim_swarm_draw_backups(plan);
@@ -101,13 +103,26 @@ static void check_that_states_converge(unsigned log)
 
 static void check_recovery(void)
 {
+    sim_work_await_all();
     check_that_calls_succeed();
+    sim_work_await_all();
     sim_command_wait();
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         check_that_states_converge(log);
     sim_watchers_await_last_value();
     sim_transactions_check_status();
     sim_command_await_no_quarantine();
+}
+
+static void *make_calls(void *arg)
+{
+    struct sim_host *host = arg;
+    if (!host->logs[0].now.pool)
+        return sim_workload_main(host);
+    uintptr_t thread = sim_thread_start(sim_work_main, host);
+    sim_workload_main(host);
+    sim_thread_join(thread);
+    return NULL;
 }
 
 static uint32_t version_of(uint32_t release) { return release; }
@@ -130,7 +145,7 @@ int main(int argc, char **argv)
         .open_log = sim_transactions_open,
         .records = &sim_transactions_observer,
         .handle = sim_program_handle,
-        .work = sim_workload_main,
+        .work = make_calls,
         .closed = check_closed,
         .check_recovery = check_recovery,
     };

@@ -74,6 +74,13 @@
     X(fills_records, 0, 0, 1) /* some transactions fill a plain log's store to the last byte */    \
     /* Maximum size of one entry of a transaction; 0 means the production value. */                \
     X(staged_bytes, 0, 0, 1 << 20)                                                                 \
+    /* A transactional program without shards uses the service core (work.h). */                   \
+    X(core, 0, 0, 1)                                                                               \
+    X(work_batch, 0, 0, 256)    /* items in one transaction of the core; 0: as in production */    \
+    X(keys_max, 0, 0, 100)      /* idempotency keys that the core keeps; 0: as in production */    \
+    X(periodic_ms, 0, 0, 10000) /* the interval of the periodic command, at least 10; 0: none */   \
+    /* If not 0: from this time until the faults have ended, no call wakes the scheduler. */       \
+    X(quiet_from_ms, 0, 0, 1000000)                                                                \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     /* The program's states grow with each append, until the states of all logs together have */   \
     /* grown by this many bytes. */                                                                \
@@ -336,6 +343,11 @@ bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step);
 static inline bool sim_plan_is_transactional(const struct sim_plan *plan)
 {
     return plan->transactions && !plan->state_on_disk;
+}
+
+static inline bool sim_plan_uses_core(const struct sim_plan *plan)
+{
+    return plan->core && sim_plan_is_transactional(plan) && plan->shard_replicas == 0;
 }
 
 /* Returns whether the load of the plan needs more than half of the leader's link. */

@@ -52,6 +52,7 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     if (!sim_world.subject->open_log)
         fitted.logs = 0;
     if (!sim_world.subject->is_built_in) {
+        fitted.core = 0;
         fitted.shard_replicas = 0;
         fitted.session_reply_bytes = 0;
     }

@@ -23,6 +23,7 @@
 #include "sim/leadership.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
 #include "sim/workload.h"
 
 #define MANAGER_US (20 * ZN_MS)
@@ -410,6 +411,8 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     int rc = zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
     if (rc == 0 && sim_world.plan->runner_ms > 0)
         zn_log_set_runner(log->raft, run_in_other_thread, NULL);
+    if (rc == 0 && options.execute && sim_uses_core())
+        rc = sim_work_open(log, diag);
     return rc;
 }
 
@@ -495,6 +498,7 @@ static void serve(struct sim_host *host)
             sim_workload_check_open(host);
         }
     }
+    sim_work_stop(host);
     if (sim_one_in(2))
         stop(host, sim_one_in(2) ? 0 : GRACE_MS);
     sim_thread_join(workload);
@@ -513,6 +517,7 @@ static void close_and_check(struct sim_host *host)
         if (host->logs[log].raft)
             SIM_FAIL(CALLBACK, host, "log %u: is closed, and not dropped", log);
     zmqnet_close(&host->now.node);
+    sim_work_close(host);
     sim_world.subject->closed(host);
 
     sim_thread_join_all(); /* look-ups of names end by themselves */
@@ -543,6 +548,7 @@ static void *service_main(void *arg)
         sim_note(SIM_STORY, host->name, "closes");
     } else {
         give_up(host, rc, diag.text);
+        sim_work_stop(host);
     }
     close_and_check(host);
     return NULL;
@@ -629,6 +635,7 @@ void sim_service_kill(struct sim_host *host)
 {
     if (sim_process_runs(host->now.process))
         sim_note(SIM_STORY, host->name, "is killed");
+    sim_world.harmed_until_us = sim_max(sim_world.harmed_until_us, sim_now_us());
     host->enabled = false;
     sim_process_kill(host->now.process);
 }

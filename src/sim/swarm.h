@@ -22,6 +22,8 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
 /* Gives one seed in three the transactional program. Call this after sim_swarm_draw(),
  * sim_swarm_draw_scenario() or sim_swarm_vary(). */
 void sim_swarm_draw_program_kind(struct sim_plan *plan);
+/* Makes most transactional programs without shards use the service core. Call this next. */
+void sim_swarm_draw_core(struct sim_plan *plan);
 /* Gives the logs of one seed in four a runner (log/actor/runner.h). Call this last. */
 void sim_swarm_draw_runner(struct sim_plan *plan);
 /* Makes the operator of one seed in four read the health report. */

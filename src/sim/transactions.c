@@ -5,11 +5,13 @@
 #include <string.h>
 
 #include "records/limits.h"
+#include "records/txn.h"
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"
 #include "sim/model.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
 
 #define STATE_KEY "state"
 #define SPOILED_KEY "spoiled" /* only a replica that has diverged has it */
@@ -97,7 +99,8 @@ static uint64_t size_limit(void)
 {
     uint64_t groups_n = sim_is_sharded() ? sim_world.plan->logs : 1;
     return groups_n * (2 * (uint64_t)ballast_bytes() + sim_model_bytes_max() + SPARE_BYTES) +
-           sim_world.plan->body_bytes + 2 * (uint64_t)sim_world.plan->growth_bytes;
+           sim_world.plan->body_bytes + 2 * (uint64_t)sim_world.plan->growth_bytes +
+           (sim_uses_core() ? SIM_WORK_BYTES_MAX : 0);
 }
 
 static void exceed_limit(zmqnet_txn *txn)
@@ -108,10 +111,12 @@ static void exceed_limit(zmqnet_txn *txn)
         sim_model_fail_write(txn);
 }
 
-/* Shards share their limit, so a shard cannot know how much of it is free. */
+/* Shards share their limit, so a shard cannot know how much of it is free. Nor can a program
+ * that uses the core, whose records it does not see. */
 static bool may_fill(void)
 {
-    return sim_world.plan->fills_records && !sim_is_sharded() && size_limit() <= OUTGROWN_BYTES_MAX;
+    return sim_world.plan->fills_records && !sim_is_sharded() && !sim_uses_core() &&
+           size_limit() <= OUTGROWN_BYTES_MAX;
 }
 
 /* Makes the store exactly this large. */
@@ -195,6 +200,7 @@ static int transact(struct sim_host_log *log, const struct zmqnet_request *reque
     bool was_full = zmqnet_txn_get(txn, PADDING_KEY, strlen(PADDING_KEY), NULL);
     zmqnet_txn_delete(txn, PADDING_KEY, strlen(PADDING_KEY));
     stored.state.model = sim_model_write(txn, stored.state.model);
+    sim_work_add_some(log, request, txn);
     int code = 0;
     switch (body->has_any_ending ? sim_random_below(16) : UINT32_MAX) {
     case 0: return SIM_REFUSED_CODE;
@@ -226,6 +232,9 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     sim_program_check_version(log, request->version);
     if (log->raft && zmqnet_raft_txn(log->raft))
         SIM_FAIL(CALLBACK, log->host, "can read the records beside its transaction");
+    int code;
+    if (sim_work_execute(log, request, txn, reply, reply_bytes, &code))
+        return code;
     struct sim_body *body = sim_program_receive(log->host, request->body, request->body_bytes);
     sim_note(SIM_DETAIL, log->host->name, "log %u: executes call %" PRIu64 " as entry %" PRIu64,
              log->number, body->id, request->index);
@@ -238,7 +247,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     body->may_be_aborted |= sim_model_is_memory_short();
     bool is_scarce_early = sim_one_in(3);
     sim_memory_set_scarce(is_scarce_early);
-    int code = transact(log, request, body, txn, reply, reply_bytes);
+    code = transact(log, request, body, txn, reply, reply_bytes);
     if (!is_scarce_early)
         sim_memory_set_scarce(true);
     return code;
@@ -331,9 +340,37 @@ static bool before_entry(struct sim_host_log *log, const struct sim_effects *eff
     return true;
 }
 
+/* The reply to an append ends with the high byte of an index. The other replies in a log with the
+ * core are texts, or have another size. */
+static bool is_of_append(const struct sim_effects *effects)
+{
+    return !sim_uses_core() || (effects->reply_bytes == SIM_REPLY_BYTES &&
+                                ((const char *)effects->reply)[SIM_REPLY_BYTES - 1] == 0);
+}
+
+/* Unlike sim_history_time(), this also sees the entries that are not appends. */
+static void check_time(struct sim_host_log *log, const struct sim_effects *effects)
+{
+    const struct zmqnet_entry *entry = &effects->entry;
+    if (entry->log_id == log->now.entry_log_id && entry->time_us < log->now.entry_time_us &&
+        !effects->resets_time)
+        SIM_FAIL(TIME, log->host, "log %u: the time goes back at entry %" PRIu64, log->number,
+                 entry->index);
+    log->now.entry_log_id = entry->log_id;
+    log->now.entry_time_us = entry->time_us;
+    if (effects->resets_time && !log->host->has_old_log)
+        sim_history_reset_time(log, entry);
+}
+
+/* As the status counts them, with the records of the core. */
+static uint64_t count_all_records(const zmqnet_txn *txn)
+{
+    return zmqnet_txn_count(&(zmqnet_txn){.tree = txn->tree}, &(struct zmqnet_key_range){0});
+}
+
 static void check_unchanged(struct sim_host_log *log, const struct sim_effects *effects)
 {
-    if (!effects->is_last || effects->code < 0)
+    if (!effects->is_last || effects->code < 0 || !is_of_append(effects))
         return;
     if (effects->code != SIM_REFUSED_CODE)
         SIM_FAIL(TRANSACTION, log->host, "log %u: the writes of entry %" PRIu64 " are missing",
@@ -370,7 +407,9 @@ static void after_entry(struct sim_host_log *log, const struct sim_effects *effe
 {
     const struct zmqnet_entry *entry = &effects->entry;
     const struct stored stored = check_records(log, txn, "after an entry");
-    log->now.records_n = zmqnet_txn_count(txn, &(struct zmqnet_key_range){0});
+    log->now.records_n = count_all_records(txn);
+    sim_work_check_records(log, txn);
+    check_time(log, effects);
     if (is_same_list(&stored.state, &log->state)) {
         check_unchanged(log, effects);
         return;
@@ -409,7 +448,9 @@ static void after_load(struct sim_host_log *log, const struct zmqnet_snapshot *s
     struct stored stored = check_records(log, txn, "after a load");
     sim_model_check_all(txn, stored.state.model, "after a load");
     read_value(txn, SPOILED_KEY, &stored.state.spoiled_index, sizeof stored.state.spoiled_index);
-    log->now.records_n = zmqnet_txn_count(txn, &(struct zmqnet_key_range){0});
+    log->now.records_n = count_all_records(txn);
+    log->now.entry_time_us = 0;
+    sim_work_check_records(log, txn);
     sim_program_end_load(log, snapshot, stored.state);
 }
 

@@ -20,10 +20,11 @@
     X(INTEGRITY, "integrity")     /* bodies, replies and snapshots arrive unchanged */             \
     X(DELIVERY, "delivery")       /* whitebox/delivery_hooks.c */                                  \
     X(TRANSACTION, "transaction") /* transactions.h */                                             \
+    X(WORK, "work")               /* work.h */                                                     \
     /* Only the client that owns a session uses it, and that client confirms only appends whose */ \
     /* outcome it knows. */                                                                        \
     X(SESSION, "session")                                                                          \
-    /* The time of entries never decreases, and follows a majority of the clocks. */               \
+    /* The time of entries follows a majority of the clocks, and only a reset sets it back. */     \
     X(TIME, "time")                                                                                \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \

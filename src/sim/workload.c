@@ -167,7 +167,8 @@ void sim_workload_check_closed(const struct sim_host *host)
 static uint64_t count_forced(void)
 {
     return sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY] +
-           sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE] + sim_world.staged_n;
+           sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE] + sim_world.staged_n +
+           sim_world.core_calls_n;
 }
 
 void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index)

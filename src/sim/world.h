@@ -19,8 +19,9 @@
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
  *   watchers.c    the blocking queries of programs
- *   availability.c says which calls must succeed
  *   transactions.c the transactional variant of program.c
+ *   work.c        its timers, tasks and idempotency keys
+ *   availability.c says which calls must succeed
  *   model.c       random reads and writes of records, and what they must return
  *   program.c     the replicated state machine, and the handler of messages
  *   leadership.c  checks on_leadership
@@ -155,6 +156,9 @@ struct sim_host_log {
         /* The library has reported that the log has stopped, or that the log's version is too
          * high. */
         bool has_stopped;
+        struct zn_task_pool *pool; /* NULL unless the log uses the service core */
+        /* The last entry that a transactional log has applied since it loaded a snapshot. */
+        uint64_t entry_log_id, entry_time_us;
     } now; /* reset when the host starts a new process */
 };
 
@@ -222,6 +226,7 @@ struct sim_world {
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_machine *console; /* the operator's machine, which has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
+    uint64_t harmed_until_us;    /* the same, without SIGTERM and bursts, but with recipes' kills */
     uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
     /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
      * about a divergence is not a false alarm. */
@@ -237,7 +242,8 @@ struct sim_world {
     /* The number of extra entries that leaders have appended for large transactions. The check of
      * amplification allows for them. */
     uint64_t staged_n;
-    bool has_costs; /* callbacks take the time given by `cost_ms` of struct sim_body */
+    uint64_t core_calls_n; /* the same for the executions that work.c and the core cause */
+    bool has_costs;        /* callbacks take the time given by `cost_ms` of struct sim_body */
     /* The total number of appends in the floods of neighbours.c, and when the last flood ends. The
      * check of amplification allows for these appends. */
     uint64_t flood_appends_n, flood_until_us;
@@ -306,6 +312,8 @@ static inline bool sim_host_has_state(const struct sim_host *host)
 static inline bool sim_is_sharded(void) { return sim_world.plan->shard_replicas > 0; }
 
 static inline bool sim_is_transactional(void) { return sim_plan_is_transactional(sim_world.plan); }
+
+static inline bool sim_uses_core(void) { return sim_plan_uses_core(sim_world.plan); }
 
 /* Returns whether the operator's peers file wants this host to keep the state of this log. */
 static inline bool sim_log_is_kept(const struct sim_host_log *at)

@@ -180,10 +180,8 @@ static uint64_t next_run_us(struct zn_work *work, const struct zn_function *func
     }
     uint64_t next_us =
         release->next_time(zn_release_number(release, function), work->now_us, release->arg);
-    if (next_us <= work->now_us) {
-        ZN_SOMETIMES(true, "a package cannot compute the next run of a periodic command");
+    if (next_us <= work->now_us)
         return after(work, release->limits.backoff_max_us);
-    }
     return earlier(next_us, ZN_WORK_TIME_MAX_US);
 }
 

@@ -36,6 +36,15 @@ void sim_process_kill(struct sim_process *process)
     sim_memory_release(process);
 }
 
+/* A second signal ends the delay. */
+void sim_process_send_sigterm(struct sim_process *process, struct sim_event *delivery)
+{
+    bool is_held = process->sigterm_holds_n > 0 && !process->held_sigterm;
+    process->held_sigterm = is_held ? delivery : NULL;
+    if (!is_held)
+        sim_event_set(delivery, sim_now_us());
+}
+
 /* In this order, so that closing the descriptors reaches neither the disk nor the network. */
 void sim_power_off(struct sim_machine *machine, uint64_t until_us)
 {

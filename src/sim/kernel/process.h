@@ -23,7 +23,9 @@ struct sim_process {
     void (*on_exit)(struct sim_process *process); /* called when the main thread has returned */
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
     uint64_t heap_bytes, heap_peak_bytes;
-    uint64_t injected_error_us; /* when a fault last made a call fail; 0: never */
+    uint64_t injected_error_us;     /* when a fault last made a call fail; 0: never */
+    unsigned sigterm_holds_n;       /* os/sigterm.h */
+    struct sim_event *held_sigterm; /* delivers the signal that is being held back; or NULL */
 };
 
 /* Starts a process whose main thread calls `run`. The process exits when `run` returns. */
@@ -35,6 +37,8 @@ static inline bool sim_process_runs(const struct sim_process *process)
 {
     return process && process->alive;
 }
+/* Sends SIGTERM. The event `delivery` runs once the process no longer holds the signal back. */
+void sim_process_send_sigterm(struct sim_process *process, struct sim_event *delivery);
 /* Kills all processes of the machine. Its disk keeps what was synced, and a part of the rest. */
 void sim_power_off(struct sim_machine *machine, uint64_t until_us);
 

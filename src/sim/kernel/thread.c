@@ -74,11 +74,16 @@ void zn_sigterm_intercept(void) {}
 
 void zn_sigterm_restore(void) {}
 
-void zn_sigterm_hold(void) {}
+void zn_sigterm_hold(void) { sim_this_process()->sigterm_holds_n++; }
 
-void zn_sigterm_release(void) {}
+void zn_sigterm_release(void)
+{
+    struct sim_process *process = sim_this_process();
+    if (--process->sigterm_holds_n == 0 && process->held_sigterm)
+        sim_process_send_sigterm(process, process->held_sigterm);
+}
 
-bool zn_sigterm_is_pending(void) { return false; }
+bool zn_sigterm_is_pending(void) { return sim_this_process()->held_sigterm != NULL; }
 
 /* os/program.h. A simulated process has no environment, and no standard error. */
 

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/apply/round.h"
+#include "service/core/core.h"
 #include "sim/kernel/memory.h"
 #include "sim/model.h"
 #include "sim/transactions.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "sim/work.h"
 
 SIM_WRAP(zn_round_execute);
 SIM_WRAP(zn_txn_abort_for_memory);
+SIM_WRAP(zn_core_execute);
+SIM_WRAP(zn_work_recover);
 SIM_WRAP(zn_records_load);
 SIM_WRAP(zn_read_set_seal);
 SIM_WRAP(zn_read_set_is_current);
@@ -31,6 +35,28 @@ struct zn_effects __wrap_zn_txn_abort_for_memory(struct zmqnet_txn *txn)
 {
     ZN_SOMETIMES(txn->commits, "a transaction is aborted for lack of memory for its entries");
     return __real_zn_txn_abort_for_memory(txn);
+}
+
+/* ---- the service core ---- */
+
+int __wrap_zn_core_execute(struct zn_core *core, const struct zmqnet_request *request,
+                           zmqnet_txn *txn, const void **reply, size_t *reply_bytes)
+{
+    const struct sim_host_log *log = core->release.arg;
+    sim_work_before_execution(log, request, txn);
+    if (request->authority != ZMQNET_AUTHORITY_ORDINARY)
+        sim_memory_set_scarce(true);
+    int code = __real_zn_core_execute(core, request, txn, reply, reply_bytes);
+    sim_work_after_execution(log, txn, code, *reply, *reply_bytes);
+    return code;
+}
+
+void __wrap_zn_work_recover(struct zn_work *work, struct zn_item *item)
+{
+    uint64_t losses = item->losses;
+    __real_zn_work_recover(work, item);
+    if (item->losses > losses)
+        sim_work_check_loss(work->release->arg, item->term);
 }
 
 /* ---- snapshots ---- */

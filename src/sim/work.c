@@ -1,0 +1,697 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/work.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "service/pool.h"
+#include "sim/availability.h"
+#include "sim/kernel/memory.h"
+#include "sim/program.h"
+#include "sim/verdict.h"
+
+#define TIMERS 12
+#define KEYED_TIMERS 8 /* the other timers have no key, so nothing replaces them */
+#define TASKS 8
+#define KEYS 6
+#define CHAIN_MAX 6 /* of timers that set the next one */
+
+#define DELAY_MAX_US (4 * ZN_SECOND)
+#define SHORT_TIMEOUT_MS 1000
+#define LONG_MS_MAX 7000 /* longer than a drain waits */
+#define KEY_AGE_US (2 * ZN_SECOND)
+#define CALL_US (150 * ZN_MS) /* the mean time between two calls of sim_work_main() in a cluster */
+#define IDLE_US (2 * ZN_SECOND)
+#define UNHARMED_US (5 * ZN_SECOND)
+
+#define RETRY "{\"admin\":\"retry\",\"state\":\"suspended\"}" /* only the first batch */
+#define RETRY_ONE "{\"admin\":\"retry\",\"ids\":[\"%.*s\"]}"
+#define RESET_CLOCK "{\"admin\":\"reset_clock\"}"
+
+/* The first byte of a body, and the second byte of the key of a record. */
+enum kind { TIMER = 'T', TASK = 'J', KEY = 'K', PERIODIC = 'P' };
+
+/* The body of a timer, of a task, or of a call with a key. It is shorter than a struct sim_body. */
+struct ticket {
+    uint8_t kind, slot;
+    uint8_t number[4]; /* tells the ticket from others in the same slot */
+};
+
+/* A time of the log, and how often the log's time had gone back by then. */
+struct moment {
+    uint64_t time_us, rewinds_n;
+};
+
+/* The values of the program's records. */
+struct timer {
+    struct moment set;
+    uint64_t delay_us, absolute_us;
+    uint32_t number, chain_n;
+};
+
+struct task {
+    uint32_t number;
+    char id[ZMQNET_TASK_ID_BYTES];
+};
+
+struct key {
+    struct moment stored;
+    uint32_t number; /* of the ticket */
+    int code;
+    uint64_t reply;
+};
+
+struct periodic {
+    struct moment last, before_last;
+    uint64_t runs_n;
+};
+
+/* What a task has done in the world, which no restore undoes. */
+struct effects {
+    uint32_t bad_runs_n; /* how many more runs fail or hang */
+    bool has_succeeded;
+    uint64_t success_us; /* the start of the last run whose success must count, or 0 */
+};
+
+enum function { FIRE, SHORT_TASK, LONG_TASK, TICK, FUNCTIONS };
+
+/* What is known of a log at one replica. */
+static struct replica {
+    uint32_t running_n[FUNCTIONS]; /* in the present process */
+    /* In its store. An item that waits for an operator or for a far future is not pending. */
+    uint32_t pending_n, suspended_n;
+    uint64_t periodic_runs_n;
+    char retry[96]; /* a request that retries one of the suspended items */
+
+    /* Of the present execution. */
+    bool is_repeat;
+    struct key expected;
+    uint64_t reply;
+} replicas[SIM_REPLICAS_MAX][SIM_PLAIN_LOGS_MAX];
+
+/* What the executions of a log have shown, at whichever replica. */
+static struct executions {
+    uint64_t time_us, clock_us; /* of the last one */
+    uint64_t executed_us;       /* when the last one ran */
+    uint64_t step_us;           /* when a scheduler's step was last executed */
+    /* Each time that was earlier than that of the previous execution. */
+    uint64_t *rewinds_us;
+    size_t rewinds_n, rewinds_capacity;
+    struct {
+        const struct sim_host *host;
+        uint64_t term, at_us;
+    } stop; /* the last leader that was asked to stop while the cluster was healthy */
+} executions[SIM_PLAIN_LOGS_MAX];
+
+static struct effects *effects; /* by the number of a task's ticket */
+static size_t effects_n, effects_capacity;
+static bool *was_claimed; /* by the number of a timer's ticket */
+static size_t timers_n, timers_capacity;
+static enum { AS_PLANNED, QUIET, BUSY } phase;
+
+static struct replica *replica_of(const struct sim_host_log *log)
+{
+    return &replicas[log->host->number][log->number];
+}
+
+/* Any call that adds work wakes the scheduler, and would hide that the scheduler has stalled. */
+static bool is_quiet(void)
+{
+    uint64_t quiet_us = sim_world.plan->quiet_from_ms * ZN_MS;
+    return phase == AS_PLANNED ? quiet_us != 0 && sim_now_us() >= quiet_us : phase == QUIET;
+}
+
+/* ---- tickets and records ---- */
+
+static struct ticket ticket_of(enum kind kind, uint32_t slot, uint32_t number)
+{
+    struct ticket ticket = {(uint8_t)kind, (uint8_t)slot, {0}};
+    memcpy(ticket.number, &number, sizeof number);
+    return ticket;
+}
+
+static uint32_t number_of(const struct ticket *ticket)
+{
+    uint32_t number;
+    memcpy(&number, ticket->number, sizeof number);
+    return number;
+}
+
+static bool get(zmqnet_txn *txn, enum kind kind, uint32_t slot, void *value, size_t bytes)
+{
+    const uint8_t key[] = {'w', (uint8_t)kind, (uint8_t)slot};
+    struct zmqnet_record record;
+    memset(value, 0, bytes);
+    if (!zmqnet_txn_get(txn, key, sizeof key, &record))
+        return false;
+    memcpy(value, record.value, bytes);
+    return true;
+}
+
+/* Without a value, it deletes the record. */
+static void put(zmqnet_txn *txn, enum kind kind, uint32_t slot, const void *value, size_t bytes)
+{
+    const uint8_t key[] = {'w', (uint8_t)kind, (uint8_t)slot};
+    if (value)
+        zmqnet_txn_put(txn, key, sizeof key, value, bytes);
+    else
+        zmqnet_txn_delete(txn, key, sizeof key);
+}
+
+static bool has_item(zmqnet_txn *txn, const struct task *task)
+{
+    struct zn_item item;
+    return zn_item_find(&(struct zn_store){txn, true, NULL}, zn_slice_of(task->id), &item);
+}
+
+/* ---- the log's time ---- */
+
+static struct moment present(const struct sim_host_log *log, const struct zmqnet_request *request)
+{
+    return (struct moment){request->time_us, executions[log->number].rewinds_n};
+}
+
+static bool has_rewound_since(const struct sim_host_log *log, struct moment moment)
+{
+    return moment.rewinds_n != executions[log->number].rewinds_n;
+}
+
+/* Returns the earliest time at which a delay that began at this moment can have started again. */
+static uint64_t earliest_since(const struct sim_host_log *log, struct moment moment)
+{
+    const struct executions *all = &executions[log->number];
+    for (size_t i = (size_t)moment.rewinds_n; i < all->rewinds_n; i++)
+        moment.time_us = sim_min(moment.time_us, all->rewinds_us[i]);
+    return moment.time_us;
+}
+
+void sim_work_before_execution(const struct sim_host_log *log, const struct zmqnet_request *request,
+                               const zmqnet_txn *txn)
+{
+    struct executions *all = &executions[log->number];
+    if (request->time_us < all->time_us) {
+        all->rewinds_us = sim_grow(all->rewinds_us, &all->rewinds_capacity, all->rewinds_n + 1,
+                                   sizeof *all->rewinds_us);
+        all->rewinds_us[all->rewinds_n++] = request->time_us;
+    }
+    all->time_us = request->time_us;
+    all->clock_us = txn->clock_us;
+    all->executed_us = sim_now_us();
+    if (request->authority == ZMQNET_AUTHORITY_TIMER)
+        all->step_us = sim_now_us();
+    sim_world.core_calls_n += request->authority != ZMQNET_AUTHORITY_ORDINARY ||
+                              request->body_bytes == sizeof(struct ticket);
+    replica_of(log)->is_repeat = false;
+}
+
+/* ---- adding work ---- */
+
+static void set_timer(struct sim_host_log *log, const struct zmqnet_request *request,
+                      zmqnet_txn *txn, uint8_t slot, uint32_t chain_n)
+{
+    struct timer timer;
+    if (get(txn, TIMER, slot, &timer, sizeof timer) && slot >= KEYED_TIMERS)
+        return;
+    was_claimed = sim_grow(was_claimed, &timers_capacity, timers_n + 1, sizeof *was_claimed);
+    was_claimed[timers_n] = false;
+    timer = (struct timer){
+        .set = present(log, request),
+        .delay_us = sim_one_in(4) ? 0 : sim_random_below(DELAY_MAX_US >> sim_random_below(8)),
+        .number = (uint32_t)timers_n++,
+        .chain_n = chain_n,
+    };
+    if (sim_one_in(4)) /* half of these times have passed already */
+        timer.absolute_us = request->time_us + timer.delay_us - (sim_one_in(2) ? 0 : ZN_SECOND);
+    if (timer.absolute_us > ZN_WORK_TIME_MAX_US) /* the clock is in 1970 */
+        timer.absolute_us = 1;
+    const struct ticket ticket = ticket_of(TIMER, slot, timer.number);
+    zmqnet_timer_set(txn, &(struct zmqnet_timer){
+                              .key = slot < KEYED_TIMERS ? &(char){(char)('a' + slot)} : NULL,
+                              .key_bytes = 1,
+                              .delay_us = timer.delay_us,
+                              .time_us = timer.absolute_us,
+                              .command = "fire",
+                              .body = &ticket,
+                              .body_bytes = sizeof ticket,
+                          });
+    put(txn, TIMER, slot, &timer, sizeof timer);
+}
+
+static void cancel_timer(const struct sim_host_log *log, zmqnet_txn *txn, uint8_t slot)
+{
+    struct timer timer;
+    bool is_set = get(txn, TIMER, slot, &timer, sizeof timer);
+    if (zmqnet_timer_cancel(txn, &(char){(char)('a' + slot)}, 1) != is_set && txn->error == 0)
+        SIM_FAIL(WORK, log->host, "log %u: cancelling says that timer %u is %s", log->number, slot,
+                 is_set ? "not set" : "set");
+    put(txn, TIMER, slot, NULL, 0);
+}
+
+static void enqueue_task(zmqnet_txn *txn)
+{
+    uint32_t slot = sim_random_below(TASKS);
+    struct task task;
+    if (get(txn, TASK, slot, &task, sizeof task) && has_item(txn, &task))
+        return;
+    task.number = (uint32_t)effects_n;
+    effects = sim_grow(effects, &effects_capacity, effects_n + 1, sizeof *effects);
+    effects[effects_n++] = (struct effects){.bad_runs_n = sim_one_in(4) ? sim_random_below(8) : 0};
+    const struct ticket ticket = ticket_of(TASK, slot, task.number);
+    zmqnet_task_enqueue(txn, sim_one_in(6) ? "long" : "short", &ticket, sizeof ticket, task.id);
+    put(txn, TASK, slot, &task, sizeof task);
+}
+
+void sim_work_add_some(struct sim_host_log *log, const struct zmqnet_request *request,
+                       zmqnet_txn *txn)
+{
+    while (sim_uses_core() && !is_quiet() && sim_one_in(3)) {
+        switch (sim_random_below(6)) {
+        case 0: cancel_timer(log, txn, (uint8_t)sim_random_below(KEYED_TIMERS)); break;
+        case 1:
+        case 2: enqueue_task(txn); break;
+        default:
+            set_timer(log, request, txn, (uint8_t)sim_random_below(TIMERS),
+                      sim_one_in(4) ? CHAIN_MAX : 0);
+        }
+    }
+}
+
+/* ---- timers ---- */
+
+static int draw_ending(zmqnet_txn *txn)
+{
+    switch (sim_random_below(16)) {
+    case 0:
+    case 1: return ZMQNET_EINVAL;
+    case 2: return ZMQNET_CODE_NOT_YET;
+    case 3: zmqnet_txn_commit_on_refusal(txn); return SIM_REFUSED_CODE;
+    default: return 0;
+    }
+}
+
+static int fire(struct sim_host_log *log, const struct zmqnet_request *request, zmqnet_txn *txn,
+                const struct ticket *ticket)
+{
+    struct timer timer;
+    sim_note(SIM_DETAIL, log->host->name, "log %u: fires timer %u", log->number, number_of(ticket));
+    if (!get(txn, TIMER, ticket->slot, &timer, sizeof timer) || timer.number != number_of(ticket))
+        SIM_FAIL(WORK, log->host,
+                 "log %u: timer %u fires, but it has fired, or was replaced or cancelled",
+                 log->number, number_of(ticket));
+    uint64_t due_us = timer.absolute_us;
+    /* A reset does not undo that a delay has passed. Only the pause of a retry starts again. */
+    if (due_us == 0 && !(was_claimed[timer.number] && has_rewound_since(log, timer.set)))
+        due_us = earliest_since(log, timer.set) + timer.delay_us;
+    if (request->time_us < due_us)
+        SIM_FAIL(WORK, log->host, "log %u: timer %u fires %" PRIu64 " us early", log->number,
+                 timer.number, due_us - request->time_us);
+    put(txn, TIMER, ticket->slot, NULL, 0);
+    /* A chain keeps the scheduler at work during a quiet period. */
+    if (timer.chain_n > 0) {
+        set_timer(log, request, txn, (uint8_t)sim_random_below(TIMERS), timer.chain_n - 1);
+        if (sim_one_in(3))
+            enqueue_task(txn);
+    }
+    return draw_ending(txn);
+}
+
+/* A run may be late, so only every second run is a whole interval later. */
+static int tick(struct sim_host_log *log, const struct zmqnet_request *request, zmqnet_txn *txn)
+{
+    struct periodic periodic;
+    (void)get(txn, PERIODIC, 0, &periodic, sizeof periodic);
+    if (periodic.runs_n >= 2 && !has_rewound_since(log, periodic.before_last) &&
+        request->time_us < periodic.before_last.time_us + sim_world.plan->periodic_ms * ZN_MS)
+        SIM_FAIL(WORK, log->host, "log %u: the periodic command runs too often", log->number);
+    periodic = (struct periodic){present(log, request), periodic.last, periodic.runs_n + 1};
+    put(txn, PERIODIC, 0, &periodic, sizeof periodic);
+    return draw_ending(txn);
+}
+
+/* ---- idempotency keys ---- */
+
+static bool may_be_evicted(const struct sim_host_log *log, zmqnet_txn *txn, const struct key *key)
+{
+    uint32_t newer_n = 0; /* including the key itself */
+    struct key other;
+    for (uint32_t slot = 0; slot < KEYS; slot++)
+        if (get(txn, KEY, slot, &other, sizeof other))
+            newer_n +=
+                other.stored.time_us >= key->stored.time_us || has_rewound_since(log, other.stored);
+    return sim_world.plan->keys_max != 0 && newer_n > sim_world.plan->keys_max;
+}
+
+static int call_with_key(struct sim_host_log *log, const struct zmqnet_request *request,
+                         zmqnet_txn *txn, const struct ticket *ticket)
+{
+    struct replica *replica = replica_of(log);
+    struct key key;
+    bool was_used = get(txn, KEY, ticket->slot, &key, sizeof key);
+    bool is_dated = was_used && !has_rewound_since(log, key.stored);
+    bool has_expired = is_dated && request->time_us > key.stored.time_us + KEY_AGE_US;
+    ZN_SOMETIMES(has_expired, "an idempotency key is used again after it has expired");
+    replica->is_repeat = zmqnet_txn_is_repeat(txn, request, &(char){(char)('a' + ticket->slot)}, 1);
+    if (replica->is_repeat) {
+        if (!was_used || has_expired)
+            SIM_FAIL(WORK, log->host, "log %u: key %u is new or has expired, but has an outcome",
+                     log->number, ticket->slot);
+        replica->expected = key;
+        if (key.number != number_of(ticket))
+            replica->expected.code = ZMQNET_CODE_KEY_REUSED;
+        return 0;
+    }
+    if (is_dated && !has_expired && !may_be_evicted(log, txn, &key))
+        SIM_FAIL(WORK, log->host, "log %u: key %u has lost its outcome after %" PRIu64 " us",
+                 log->number, ticket->slot, request->time_us - key.stored.time_us);
+    replica->reply = sim_random_below(UINT32_MAX);
+    key = (struct key){present(log, request), number_of(ticket), draw_ending(txn), replica->reply};
+    put(txn, KEY, ticket->slot, &key, sizeof key);
+    return key.code;
+}
+
+void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *txn, int code,
+                              const void *reply, size_t reply_bytes)
+{
+    const struct replica *replica = replica_of(log);
+    if (!replica->is_repeat || txn->error != 0)
+        return;
+    const struct key *first = &replica->expected;
+    bool has_reply =
+        reply_bytes == sizeof first->reply && memcmp(reply, &first->reply, reply_bytes) == 0;
+    if (code != first->code || (code != ZMQNET_CODE_KEY_REUSED && !has_reply))
+        SIM_FAIL(WORK, log->host, "log %u: a repeat gets another outcome than the first call",
+                 log->number);
+}
+
+bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,
+                      zmqnet_txn *txn, const void **reply, size_t *reply_bytes, int *code)
+{
+    const struct ticket *ticket = request->body;
+    bool is_timer = request->authority == ZMQNET_AUTHORITY_TIMER;
+    if (!sim_uses_core() || (!is_timer && request->body_bytes != sizeof *ticket))
+        return false;
+    if (!sim_world.plan->apply_in_loop)
+        sim_program_take_time(log);
+    if (!is_timer) {
+        *code = call_with_key(log, request, txn, ticket);
+        *reply = &replica_of(log)->reply;
+        *reply_bytes = sizeof replica_of(log)->reply;
+    } else if (request->body_bytes == sizeof *ticket) {
+        *code = fire(log, request, txn, ticket);
+    } else {
+        *code = tick(log, request, txn);
+    }
+    return true;
+}
+
+/* ---- tasks ---- */
+
+static int run_short(zmqnet_task *task, void *log);
+static int run_long(zmqnet_task *task, void *log);
+
+static const struct zmqnet_function functions[FUNCTIONS] = {
+    [FIRE] = {"fire", ZMQNET_FUNCTION_COMMAND, .attempts = 2},
+    [SHORT_TASK] = {"short", ZMQNET_FUNCTION_TASK, .attempts = 6, .run = run_short,
+                    .timeout_ms = SHORT_TIMEOUT_MS, .concurrency = 2},
+    [LONG_TASK] = {"long", ZMQNET_FUNCTION_TASK, .run = run_long, .timeout_ms = 2 * LONG_MS_MAX,
+                   .concurrency = 3, .rate = 5},
+    [TICK] = {"tick", ZMQNET_FUNCTION_COMMAND},
+};
+
+static int misbehave(zmqnet_task *task)
+{
+    switch (sim_random_below(12)) {
+    case 0: sim_sleep((SHORT_TIMEOUT_MS + sim_random_below(2000)) * ZN_MS); break;
+    case 1: (void)zmqnet_task_wait(task, 2 * SHORT_TIMEOUT_MS); break;
+    case 2: task->is_permanent = true; break;
+    case 3: task->retry_ms = 1 + sim_random_below(1000); break;
+    case 4: return ZMQNET_CODE_NOT_YET;
+    default: snprintf(task->error, sizeof task->error, "it fails on purpose");
+    }
+    return -1;
+}
+
+static int run_task(zmqnet_task *task, const struct sim_host_log *log, enum function function,
+                    uint32_t duration_ms)
+{
+    if (task->body_bytes != sizeof(struct ticket) || number_of(task->body) >= effects_n)
+        SIM_FAIL(INTEGRITY, log->host, "runs a task that nobody has enqueued");
+    uint32_t number = number_of(task->body);
+    uint32_t *running_n = &replica_of(log)->running_n[function];
+    uint64_t begun_us = sim_now_us();
+    sim_note(SIM_DETAIL, log->host->name, "log %u: runs task %u (%s), attempt %u", log->number,
+             number, task->id, task->attempt);
+    if (++*running_n > functions[function].concurrency)
+        SIM_FAIL(WORK, log->host, "log %u: runs %u attempts of the task \"%s\" at once",
+                 log->number, *running_n, functions[function].name);
+    uint64_t success_us = effects[number].success_us;
+    if (success_us != 0 && sim_availability_is_calm_since(success_us))
+        SIM_FAIL(WORK, log->host, "log %u: task %u is done, and runs again without a fault",
+                 log->number, number);
+
+    int code = 0;
+    if (effects[number].bad_runs_n > 0) {
+        effects[number].bad_runs_n--;
+        code = misbehave(task);
+    } else if (!zmqnet_task_wait(task, duration_ms)) {
+        effects[number].has_succeeded = true;
+        effects[number].success_us = begun_us;
+    } /* A cancelled attempt returns 0 too, although its work is not done. */
+    sim_note(SIM_DETAIL, log->host->name, "log %u: task %u returns %d", log->number, number, code);
+    --*running_n;
+    return code;
+}
+
+static int run_short(zmqnet_task *task, void *log)
+{
+    return run_task(task, log, SHORT_TASK, sim_one_in(2) ? 0 : sim_random_below(200));
+}
+
+static int run_long(zmqnet_task *task, void *log)
+{
+    return run_task(task, log, LONG_TASK, sim_random_below(LONG_MS_MAX));
+}
+
+/* ---- a stop loses no attempt ---- */
+
+/* An excuse must be committed, so it needs the other replicas. */
+static bool is_only_disturbance(const struct sim_host *host, uint64_t since_us)
+{
+    bool is_deploy = sim_world.recipe.action == SIM_DO_ROLLING_RESTART ||
+                     sim_world.recipe.action == SIM_DO_UPGRADE;
+    if ((sim_world.in_recipe && !is_deploy) || sim_plan_strains_link(sim_world.plan) ||
+        (sim_world.harmed_until_us != 0 && sim_world.harmed_until_us + UNHARMED_US > since_us))
+        return false;
+    SIM_EACH_REPLICA (other) {
+        bool has_served = sim_process_runs(other->now.process) && !other->now.terminate &&
+                          other->now.started_us < since_us;
+        if (other != host && other->listing.listed && !has_served)
+            return false;
+    }
+    return true;
+}
+
+void sim_work_note_stop(const struct sim_host *host)
+{
+    if (!sim_uses_core() || !sim_process_runs(host->now.process) ||
+        !is_only_disturbance(host, sim_now_us()))
+        return;
+    for (unsigned log = 0; log < host->now.logs_n; log++) {
+        bool is_healthy = host->logs[log].now.told_term != 0;
+        SIM_EACH_REPLICA (other)
+            is_healthy &= !other->listing.listed || other->logs[log].now.is_ready;
+        if (!is_healthy)
+            continue;
+        executions[log].stop.host = host;
+        executions[log].stop.term = host->logs[log].now.told_term;
+        executions[log].stop.at_us = sim_now_us();
+    }
+}
+
+void sim_work_check_loss(const struct sim_host_log *log, uint64_t term)
+{
+    const struct executions *all = &executions[log->number];
+    if (term == all->stop.term && is_only_disturbance(all->stop.host, all->stop.at_us))
+        SIM_FAIL(WORK, log->host, "log %u: counts an attempt as lost, but %s was asked to stop",
+                 log->number, all->stop.host->name);
+}
+
+/* ---- the store ---- */
+
+void sim_work_check_records(const struct sim_host_log *log, zmqnet_txn *txn)
+{
+    if (!sim_uses_core())
+        return;
+    struct replica *replica = replica_of(log);
+    /* The time of an execution is still the old one if that execution has reset the time. */
+    uint64_t far_us = executions[log->number].clock_us + 2 * DELAY_MAX_US;
+    uint32_t items_n = 0;
+    replica->pending_n = replica->suspended_n = 0;
+    const struct zn_store store = {txn, true, NULL};
+    for (struct zn_item item = {0}; zn_item_next(&store, "", item.id, &item);) {
+        items_n += item.kind == ZN_WORK_TIMER;
+        if (item.kind == ZN_WORK_TIMER && item.state == ZN_ITEM_RUNNING)
+            was_claimed[number_of((const void *)item.body.at)] = true;
+        bool stays = item.kind == ZN_WORK_TIMER && item.planned_us > far_us;
+        if (item.state == ZN_ITEM_SUSPENDED) {
+            replica->suspended_n++;
+            snprintf(replica->retry, sizeof replica->retry, RETRY_ONE, (int)item.id.n, item.id.at);
+        } else if (item.kind != ZN_WORK_PERIODIC && !stays) {
+            replica->pending_n++;
+        }
+    }
+    const struct zmqnet_key_range timers = {.prefix = (char[]){'w', TIMER}, .prefix_bytes = 2};
+    if (items_n != zmqnet_txn_count(txn, &timers))
+        SIM_FAIL(WORK, log->host, "log %u: has %u timers, but %" PRIu64 " are set", log->number,
+                 items_n, zmqnet_txn_count(txn, &timers));
+    struct task task;
+    for (uint32_t slot = 0; slot < TASKS; slot++)
+        if (get(txn, TASK, slot, &task, sizeof task) && !effects[task.number].has_succeeded &&
+            !has_item(txn, &task))
+            SIM_FAIL(WORK, log->host, "log %u: task %u is gone, but no attempt has succeeded",
+                     log->number, task.number);
+    struct periodic periodic;
+    (void)get(txn, PERIODIC, 0, &periodic, sizeof periodic);
+    replica->periodic_runs_n = periodic.runs_n;
+}
+
+/* ---- the process ---- */
+
+int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    struct zmqnet_function declared[FUNCTIONS];
+    memcpy(declared, functions, sizeof declared);
+    declared[TICK].interval_ms = plan->periodic_ms;
+    *replica_of(log) = (struct replica){0};
+    const struct zmqnet_core_options options = {.functions = declared, .functions_n = FUNCTIONS};
+    int rc = zn_task_pool_open(&log->now.pool, &options, diag);
+    if (rc != 0)
+        return rc;
+    struct zn_core_limits *limits =
+        &zn_service_driver_release(zn_task_pool_driver(log->now.pool))->limits;
+    if (plan->work_batch != 0)
+        limits->batch_max = limits->scan_max = plan->work_batch;
+    if (plan->keys_max != 0)
+        limits->keys_max = plan->keys_max;
+    limits->backoff_max_us = ZN_SECOND;
+    limits->postponement_us = ZN_SECOND / 2;
+    limits->key_age_us = KEY_AGE_US;
+    return zn_task_pool_attach(log->now.pool, log->raft, false, diag);
+}
+
+void sim_work_stop(struct sim_host *host)
+{
+    sim_work_note_stop(host);
+    for (unsigned log = 0; log < host->now.logs_n && host->logs[log].now.pool; log++) {
+        zn_task_pool_stop(host->logs[log].now.pool);
+        sim_world.disturbed_us = sim_now_us(); /* the drain may have taken seconds */
+    }
+}
+
+void sim_work_close(struct sim_host *host)
+{
+    for (unsigned log = 0; log < host->now.logs_n; log++)
+        zn_task_pool_close(&host->logs[log].now.pool);
+}
+
+/* The outcome is checked where the call is executed. */
+static void on_result(const zmqnet_result *result, void *arg)
+{
+    const struct sim_host *host = arg;
+    sim_note(SIM_DETAIL, host->name, "a call to the core ends: %s, code %d",
+             zmqnet_error_name(result->status), result->code);
+}
+
+static void append(struct sim_host_log *log, enum zmqnet_authority authority, const void *body,
+                   size_t bytes)
+{
+    const struct zmqnet_raft_call options = {.timeout_ms = 1500, .authority = authority};
+    (void)!zmqnet_raft_append_async(log->raft, body, bytes, &options, on_result, log->host);
+}
+
+/* The console has no node, so it leaves its requests for any replica to send. */
+static const char *requests[SIM_PLAIN_LOGS_MAX];
+
+void *sim_work_main(void *arg)
+{
+    struct sim_host *host = arg;
+    while (!host->now.terminate) {
+        struct sim_host_log *log = &host->logs[sim_random_below(host->now.logs_n)];
+        const char *request = requests[log->number];
+        requests[log->number] = NULL;
+        bool is_busy = !is_quiet() && sim_world.load == SIM_LOAD_FULL;
+        if (is_busy && !request && sim_one_in(8))
+            request = sim_one_in(2) ? RETRY : RESET_CLOCK;
+        const struct ticket ticket = ticket_of(KEY, sim_random_below(KEYS), sim_one_in(8));
+        if (request)
+            append(log, ZMQNET_AUTHORITY_OPERATOR, request, strlen(request));
+        else if (is_busy)
+            append(log, ZMQNET_AUTHORITY_ORDINARY, &ticket, sizeof ticket);
+        sim_wait(host, sim_now_us() + sim_random_below(2 * CALL_US * sim_world.plan->members));
+    }
+    return NULL;
+}
+
+/* ---- liveness ---- */
+
+/* An idle log has not shown yet what the last change of a clock has done to it. */
+static bool may_be_ahead(unsigned log)
+{
+    SIM_EACH_REPLICA (host) {
+        uint64_t set_us = host->machine->realtime_set_us;
+        if (set_us != 0 && set_us + ZN_SECOND > executions[log].executed_us)
+            return true;
+    }
+    return executions[log].time_us > executions[log].clock_us + ZN_SECOND;
+}
+
+/* Without a periodic command, a scheduler that has no work must also stop appending. */
+static bool is_idle(unsigned log)
+{
+    return sim_world.plan->periodic_ms != 0 || sim_now_us() > executions[log].step_us + IDLE_US;
+}
+
+/* A retry wakes the scheduler, so the operator makes it only when no other work is left. */
+static void await_replica(const struct sim_host_log *log)
+{
+    const struct replica *replica = replica_of(log);
+    struct sim_wait wait = sim_wait_for(log->host);
+    uint32_t fewest_n = UINT32_MAX;
+    while (replica->pending_n + replica->suspended_n > 0 || !is_idle(log->number)) {
+        if (may_be_ahead(log->number))
+            requests[log->number] = RESET_CLOCK;
+        else if (replica->pending_n == 0 && replica->suspended_n > 0)
+            requests[log->number] = replica->retry;
+        if (replica->pending_n + replica->suspended_n < fewest_n) {
+            fewest_n = replica->pending_n + replica->suspended_n;
+            wait = sim_wait_for(log->host);
+        }
+        sim_keep_waiting(&wait, "log %u: the scheduler %s, with %u pending and %u suspended items",
+                         log->number, is_idle(log->number) ? "stalls" : "keeps appending",
+                         replica->pending_n, replica->suspended_n);
+    }
+    wait = sim_wait_for(log->host);
+    uint64_t runs_n = replica->periodic_runs_n;
+    while (sim_world.plan->periodic_ms != 0 && replica->periodic_runs_n < runs_n + 2) {
+        if (may_be_ahead(log->number))
+            requests[log->number] = RESET_CLOCK;
+        sim_keep_waiting(&wait, "log %u: the periodic command has stopped", log->number);
+    }
+}
+
+void sim_work_await_all(void)
+{
+    if (!sim_uses_core())
+        return;
+    enum sim_load load = sim_world.load;
+    phase = QUIET;
+    sim_world.load = SIM_LOAD_NO_CALLS;
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        SIM_EACH_REPLICA (host)
+            if (sim_host_has_state(host))
+                await_replica(&host->logs[log]);
+    sim_note(SIM_STORY, "cluster", "has no more timers or tasks");
+    phase = BUSY;
+    sim_world.load = load;
+}

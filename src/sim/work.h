@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Timers, tasks, a periodic command and idempotency keys, for plans with `core`. The program of
+ * transactions.h then uses the service core, and some of its transactions also add or cancel work.
+ *
+ * The program stores what it expects of the core in records of its own, one for each timer, task
+ * and key. These records commit, roll back and are restored together with the core's records, so
+ * each execution can be judged by the state that it sees, at any leader.
+ */
+#ifndef ZN_SIM_WORK_H
+#define ZN_SIM_WORK_H
+
+#include "sim/world.h"
+
+#define SIM_WORK_BYTES_MAX (32u << 10) /* of all records of this file and of the core */
+
+/* ---- in a replica's process ---- */
+
+/* These do for the core what zmqnet_service_open() and zmqnet_service_close() do. Call them after
+ * opening a log, before closing the logs, and after closing them. */
+int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag);
+void sim_work_stop(struct sim_host *host);
+void sim_work_close(struct sim_host *host);
+/* A thread: makes calls with idempotency keys, and an operator's requests, until the process is
+ * told to terminate. */
+void *sim_work_main(void *host);
+
+/* Sometimes sets or cancels timers, or enqueues tasks, in the transaction of an append. */
+void sim_work_add_some(struct sim_host_log *log, const struct zmqnet_request *request,
+                       zmqnet_txn *txn);
+/* Executes a timer or a call with a key, and sets *code. Returns false for any other request. */
+bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,
+                      zmqnet_txn *txn, const void **reply, size_t *reply_bytes, int *code);
+/* Compares the core's items with the program's records. Call this after each change of a store. */
+void sim_work_check_records(const struct sim_host_log *log, zmqnet_txn *txn);
+
+/* ---- for whitebox/ ---- */
+
+/* These two surround each execution by the core, including those that the program does not see. */
+void sim_work_before_execution(const struct sim_host_log *log, const struct zmqnet_request *request,
+                               const zmqnet_txn *txn);
+void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *txn, int code,
+                              const void *reply, size_t reply_bytes);
+/* The core has counted an attempt of this term as lost. */
+void sim_work_check_loss(const struct sim_host_log *log, uint64_t term);
+
+/* ---- anywhere ---- */
+
+/* The host's process is asked to stop. Unless a fault interferes, it must lose no attempt. */
+void sim_work_note_stop(const struct sim_host *host);
+
+/* At the console, after the last fault: stops all calls, and waits until each timer has fired, each
+ * task is done, and the periodic command has run again. Then resumes the calls. */
+void sim_work_await_all(void);
+
+#endif
