@@ -8,11 +8,13 @@
 #include "native.h"
 
 #include "log/host/log.h"
+#include "service/core/core.h"
 
 #define CALLBACKS(X)                                                                               \
     X(apply)                                                                                       \
     X(execute)                                                                                     \
     X(query)                                                                                       \
+    X(next_time)                                                                                   \
     X(save_begin)                                                                                  \
     X(save)                                                                                        \
     X(load)                                                                                        \
@@ -32,6 +34,7 @@ struct log {
      * next callback. */
     PyObject *result;
     unsigned long long digest; /* from the last result of `apply` */
+    PyObject *driver;          /* of the service core, or NULL */
 };
 
 /* A call of read_local(). */
@@ -135,6 +138,17 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
     return code;
 }
 
+uint64_t py_next_time(uint32_t function, uint64_t after_us, void *arg)
+{
+    const struct log *log = arg;
+    PyGILState_STATE gil = PyGILState_Ensure();
+    PyObject *result =
+        PyObject_CallFunction(log->next_time, "IK", function, (unsigned long long)after_us);
+    uint64_t time_us = result ? PyLong_AsUnsignedLongLongMask(result) : 0;
+    (void)leave(gil, result);
+    return time_us;
+}
+
 /* ---- snapshots ---- */
 
 static int on_save_begin(void *arg)
@@ -202,13 +216,26 @@ static void on_event(const struct zmqnet_raft_event *event, void *arg)
 /* ---- what a log holds while it is open ---- */
 
 /* `callbacks` is a dict, whose keys are the names in CALLBACKS. */
+static void keep_callbacks(struct log *log, PyObject *callbacks)
+{
+#define KEEP(name) log->name = Py_XNewRef(PyDict_GetItemString(callbacks, #name));
+    CALLBACKS(KEEP)
+#undef KEEP
+}
+
+static void release_callbacks(struct log *log)
+{
+#define RELEASE(name) Py_CLEAR(log->name);
+    CALLBACKS(RELEASE)
+#undef RELEASE
+    Py_CLEAR(log->result);
+}
+
 static void attach(struct log *log, struct py_node *node, PyObject *callbacks)
 {
     Py_INCREF((PyObject *)log);
     log->node = (struct py_node *)Py_NewRef((PyObject *)node);
-#define KEEP(name) log->name = Py_XNewRef(PyDict_GetItemString(callbacks, #name));
-    CALLBACKS(KEEP)
-#undef KEEP
+    keep_callbacks(log, callbacks);
 }
 
 /* After the last callback. */
@@ -217,12 +244,32 @@ static void detach(struct log *log)
     PyObject *node = (PyObject *)log->node;
     log->raft = NULL;
     log->node = NULL;
-#define RELEASE(name) Py_CLEAR(log->name);
-    CALLBACKS(RELEASE)
-#undef RELEASE
-    Py_CLEAR(log->result);
+    release_callbacks(log);
+    Py_CLEAR(log->driver);
     Py_DECREF(node);
     Py_DECREF((PyObject *)log);
+}
+
+void py_log_keep(PyObject *log, PyObject *driver) { ((struct log *)log)->driver = Py_NewRef(driver); }
+
+/* ---- the callbacks of a sandbox, which has no log ---- */
+
+PyObject *py_program_new(PyObject *callbacks, struct zn_core *core)
+{
+    struct log *log = py_new(log_type);
+    if (log)
+        keep_callbacks(log, callbacks);
+    core->execute = on_execute;
+    core->query = on_query;
+    core->release.arg = log;
+    return (PyObject *)log;
+}
+
+void py_program_free(PyObject *program)
+{
+    if (program)
+        release_callbacks((struct log *)program);
+    Py_XDECREF(program);
 }
 
 /* ---- shards ---- */
@@ -345,6 +392,10 @@ static PyObject *log_close(struct log *log, PyObject *unused)
     if (!raft)
         Py_RETURN_NONE;
     log->raft = NULL;
+    if (zn_node_is_inherited(raft->actor->node))
+        log->driver = NULL; /* another thread may have held its lock at the fork */
+    Py_XDECREF(log->driver ? PyObject_CallMethod(log->driver, "detach", NULL) : NULL);
+    PyErr_Clear();
     PY_BLOCKING(zmqnet_raft_close(&raft));
     detach(log);
     Py_RETURN_NONE;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#include "zmqnet_service.h"
+
 #define CONSTANT(name) #name, ZMQNET_##name
 #define ERROR(name, value, text) {#name, value},
 
@@ -9,6 +11,10 @@ static const struct {
     const char *name;
     long long value;
 } constants[] = {{CONSTANT(ATTEMPTS_MAX)},
+                 {CONSTANT(AUTHORITY_OPERATOR)},
+                 {CONSTANT(AUTHORITY_ORDINARY)},
+                 {CONSTANT(AUTHORITY_TASK)},
+                 {CONSTANT(AUTHORITY_TIMER)},
                  {CONSTANT(CANNOT_APPLY)},
                  {CONSTANT(CAUSE_LEGACY)},
                  {CONSTANT(CAUSE_MESH)},
@@ -19,6 +25,9 @@ static const struct {
                  {CONSTANT(CODE_MAYBE_DONE)},
                  {CONSTANT(CODE_TRY_ANOTHER)},
                  {CONSTANT(ENTRY_MAX)},
+                 {CONSTANT(FUNCTION_COMMAND)},
+                 {CONSTANT(FUNCTION_QUERY)},
+                 {CONSTANT(FUNCTION_TASK)},
                  {CONSTANT(ITEM_LOG_LINE)},
                  {CONSTANT(ITEM_MESSAGE)},
                  {CONSTANT(ITEM_RECEIPT)},
@@ -111,7 +120,7 @@ PyMODINIT_FUNC PyInit__native(void)
     static bool (*const parts[])(PyObject *) = {
         add_constants, py_add_threads, py_add_peers,   py_add_stream, py_add_txn,
         py_add_items,  py_add_node,    py_add_calls,   py_add_log,    py_add_http,
-        py_add_keys,   py_add_plan,    py_add_service,
+        py_add_keys,   py_add_plan,    py_add_service, py_add_core,
     };
     PyObject *module = PyModule_Create(&definition);
     for (size_t i = 0; module && i < sizeof parts / sizeof *parts; i++)

@@ -17,6 +17,7 @@
  *
  *   module.c    the constants, and the assembly of the module
  *   service.c   the settings and the directory of a service, and the records of a backup
+ *   core.c      Driver, World and Release: the service core, at a replica and in a sandbox
  *   plan.c      Plan: converts between the values of a type and JSON
  *   json.c      reads and writes plain JSON
  *   keys.c      encodes the parts of a key
@@ -143,6 +144,10 @@ bool py_add_stream(PyObject *module);
 
 PyObject *py_txn_begin(zmqnet_txn *txn);
 void py_txn_end(PyObject *txn);
+/* Returns a Txn that reads a copy of the records, in any thread and for as long as it lives. */
+PyObject *py_txn_snapshot(const zmqnet_txn *from);
+/* For the format "O&". Stores a `zmqnet_txn *`. Fails unless this thread may use it. */
+int py_to_txn(PyObject *value, void *txn);
 bool py_add_txn(PyObject *module);
 
 /* ---- items.c ---- */
@@ -185,11 +190,21 @@ bool py_add_calls(PyObject *module);
 
 /* For the format "O&". Stores a `zmqnet_raft *`, which is NULL for None. */
 int py_to_raft(PyObject *value, void *raft);
+/* Makes an open log hold a Driver until the log is closed. */
+void py_log_keep(PyObject *log, PyObject *driver);
+/* Makes a core without a log call `execute`, `query` and `next_time` of a dict. Returns the object
+ * that holds them, or NULL. */
+struct zn_core;
+PyObject *py_program_new(PyObject *callbacks, struct zn_core *core);
+void py_program_free(PyObject *program);
+/* The `next_time` of struct zn_release. */
+uint64_t py_next_time(uint32_t function, uint64_t after_us, void *log);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
 
-/* ---- keys.c, plan.c and service.c ---- */
+/* ---- keys.c, plan.c, core.c and service.c ---- */
 
+bool py_add_core(PyObject *module);
 bool py_add_keys(PyObject *module);
 bool py_add_plan(PyObject *module);
 bool py_add_service(PyObject *module);

@@ -7,17 +7,23 @@
  */
 #include "native.h"
 
+#include "service/core/core.h"
+#include "service/core/requests.h"
+
 #define ENDED                                                                                      \
     "the state of a service can be used only while its command or query is running, and only in "  \
     "that thread. Return the values that you need, instead of keeping a table or `self`"
+
+struct snapshot {
+    struct zn_tree tree;
+    struct zmqnet_txn view;
+};
 
 struct txn {
     PyObject_HEAD zmqnet_txn *txn; /* NULL after the callback */
     pthread_t owner;
     bool is_on_offer; /* lend() has been called, and no thread has borrowed the transaction yet */
-    bool has_refusal; /* refuse_but_commit() has been called, with this savepoint */
-    uint64_t savepoint;
-    uint32_t rollbacks_n; /* a rollback frees records, so it ends every scan that has begun */
+    struct snapshot *snapshot; /* if `txn` reads a copy that this object owns; or NULL */
 };
 
 struct scan {
@@ -25,7 +31,6 @@ struct scan {
     PyObject *bounds; /* contains the bytes that `range` points to */
     struct zmqnet_key_range range;
     struct zmqnet_record record;
-    uint32_t rollbacks_n;
 };
 
 static PyTypeObject *txn_type, *scan_type;
@@ -52,8 +57,41 @@ static bool is_usable(const struct txn *txn)
 {
     if (txn->txn && !txn->is_on_offer && pthread_equal(txn->owner, pthread_self()))
         return true;
+    if (txn->snapshot)
+        return true;
     PyErr_SetString(PyExc_RuntimeError, ENDED);
     return false;
+}
+
+int py_to_txn(PyObject *value, void *to)
+{
+    if (!Py_IS_TYPE(value, txn_type))
+        return PyErr_Format(PyExc_TypeError, "expected a Txn, not %.60R", value) != NULL;
+    *(zmqnet_txn **)to = ((struct txn *)value)->txn;
+    return is_usable((struct txn *)value);
+}
+
+PyObject *py_txn_snapshot(const zmqnet_txn *from)
+{
+    struct snapshot *snapshot = calloc(1, sizeof *snapshot);
+    struct txn *txn = snapshot ? (struct txn *)py_txn_begin(&snapshot->view) : NULL;
+    if (!txn) {
+        free(snapshot);
+        return PyErr_NoMemory();
+    }
+    snapshot->tree = zn_tree_clone(from->tree);
+    snapshot->view.tree = &snapshot->tree;
+    txn->snapshot = snapshot;
+    return (PyObject *)txn;
+}
+
+static void txn_dealloc(PyObject *self)
+{
+    struct snapshot *snapshot = ((struct txn *)self)->snapshot;
+    if (snapshot)
+        zn_tree_free(&snapshot->tree);
+    free(snapshot);
+    py_free(self);
 }
 
 /* ---- lending ---- */
@@ -125,15 +163,12 @@ static PyObject *scan_begin(struct txn *txn, PyObject *args)
         scan->txn = (struct txn *)Py_NewRef((PyObject *)txn);
         scan->bounds = Py_NewRef(args);
         scan->range = range;
-        scan->rollbacks_n = txn->rollbacks_n;
     }
     return (PyObject *)scan;
 }
 
 static PyObject *scan_next(struct scan *scan)
 {
-    if (scan->rollbacks_n != scan->txn->rollbacks_n)
-        return PyErr_Format(PyExc_RuntimeError, ENDED);
     if (!is_usable(scan->txn) || !zmqnet_txn_next(scan->txn->txn, &scan->range, &scan->record))
         return NULL;
     /* The copies come first, because allocating a tuple may run finalizers, and other threads. */
@@ -182,34 +217,93 @@ static PyObject *delete_key(struct txn *txn, PyObject *key)
     return written(zmqnet_txn_delete(txn->txn, data, (size_t)bytes));
 }
 
-static PyObject *savepoint(struct txn *txn, PyObject *unused)
-{
-    return is_usable(txn) ? PyLong_FromUnsignedLongLong(zmqnet_txn_savepoint(txn->txn)) : NULL;
-}
+/* ---- the service core ---- */
 
-static PyObject *refuse_but_commit(struct txn *txn, PyObject *args)
+static PyObject *authority(struct txn *txn, PyObject *unused)
 {
-    unsigned long long point;
-    if (!PyArg_ParseTuple(args, "K", &point) || !is_usable(txn))
-        return NULL;
-    txn->rollbacks_n++;
-    int status = zmqnet_txn_rollback(txn->txn, point);
-    if (status == 0) {
-        txn->has_refusal = true;
-        txn->savepoint = point;
-        zmqnet_txn_commit_on_refusal(txn->txn);
-    }
-    return written(status);
-}
-
-static PyObject *fail(struct txn *txn, PyObject *unused)
-{
-    if (!txn->has_refusal)
-        Py_RETURN_NONE;
     if (!is_usable(txn))
         return NULL;
-    txn->rollbacks_n++;
-    return written(zmqnet_txn_rollback(txn->txn, txn->savepoint));
+    const struct zn_core *core = txn->txn->core;
+    return PyLong_FromLong(core ? core->call.authority : ZMQNET_AUTHORITY_ORDINARY);
+}
+
+static PyObject *enter(struct txn *txn, PyObject *name)
+{
+    const char *text = PyUnicode_AsUTF8AndSize(name, NULL);
+    return text && is_usable(txn) ? PyLong_FromLong(zmqnet_txn_enter(txn->txn, text)) : NULL;
+}
+
+static PyObject *is_repeat(struct txn *txn, PyObject *args)
+{
+    const char *key, *spelling;
+    Py_ssize_t key_bytes, spelling_bytes;
+    int is_final;
+    if (!PyArg_ParseTuple(args, "s#s#p", &key, &key_bytes, &spelling, &spelling_bytes, &is_final) ||
+        !is_usable(txn))
+        return NULL;
+    return PyBool_FromLong(zn_core_is_repeat(txn->txn, (struct zn_slice){key, (size_t)key_bytes},
+                                             (struct zn_slice){spelling, (size_t)spelling_bytes},
+                                             is_final));
+}
+
+static PyObject *set_timer(struct txn *txn, PyObject *args)
+{
+    struct zmqnet_timer timer = {0};
+    Py_ssize_t key_bytes, body_bytes;
+    unsigned long long delay_us, time_us;
+    if (!PyArg_ParseTuple(args, "z#KKsy#", &timer.key, &key_bytes, &delay_us, &time_us,
+                          &timer.command, &timer.body, &body_bytes) ||
+        !is_usable(txn))
+        return NULL;
+    timer.key_bytes = (size_t)key_bytes;
+    timer.body_bytes = (size_t)body_bytes;
+    timer.delay_us = delay_us;
+    timer.time_us = time_us;
+    return written(zmqnet_timer_set(txn->txn, &timer));
+}
+
+static PyObject *cancel_timer(struct txn *txn, PyObject *name)
+{
+    Py_ssize_t bytes;
+    const char *key = PyUnicode_AsUTF8AndSize(name, &bytes);
+    if (!key || !is_usable(txn))
+        return NULL;
+    return PyBool_FromLong(zmqnet_timer_cancel(txn->txn, key, (size_t)bytes));
+}
+
+static PyObject *enqueue(struct txn *txn, PyObject *args)
+{
+    const char *task, *body;
+    Py_ssize_t bytes;
+    char id[ZMQNET_TASK_ID_BYTES];
+    if (!PyArg_ParseTuple(args, "sy#", &task, &body, &bytes) || !is_usable(txn))
+        return NULL;
+    int status = zmqnet_task_enqueue(txn->txn, task, body, (size_t)bytes, id);
+    return status == 0 ? py_text(id) : written(status);
+}
+
+/* Outside of a call there is no core, so the records are read as by a release without functions. */
+static PyObject *request(struct txn *txn, PyObject *body)
+{
+    char *data;
+    Py_ssize_t bytes;
+    if (PyBytes_AsStringAndSize(body, &data, &bytes) != 0 || !is_usable(txn))
+        return NULL;
+    const struct zn_release release = {.is_of_package = true, .limits = ZN_CORE_LIMITS};
+    struct zn_work work = {.store.txn = txn->txn, .release = &release};
+    struct zn_writer writer = {0};
+    struct zn_slice given = {data, (size_t)bytes}, reply;
+    int code;
+    if (txn->txn->core) {
+        code = zn_core_request(txn->txn, given, &reply);
+    } else {
+        code = zn_request_answer(&work, given, true, &writer);
+        reply = zn_writer_slice(&writer);
+    }
+    PyObject *result = code == ZMQNET_ENOMEM ? PyErr_NoMemory()
+                                             : Py_BuildValue("iN", code, py_bytes(reply.at, reply.n));
+    zn_bytes_free(&writer.bytes);
+    return result;
 }
 
 bool py_add_txn(PyObject *module)
@@ -223,12 +317,16 @@ bool py_add_txn(PyObject *module)
         PY_METHOD("scan", scan_begin, METH_VARARGS),
         PY_METHOD("put", put, METH_VARARGS),
         PY_METHOD("delete", delete_key, METH_O),
-        PY_METHOD("savepoint", savepoint, METH_NOARGS),
-        PY_METHOD("refuse_but_commit", refuse_but_commit, METH_VARARGS),
-        PY_METHOD("fail", fail, METH_NOARGS),
+        PY_METHOD("authority", authority, METH_NOARGS),
+        PY_METHOD("enter", enter, METH_O),
+        PY_METHOD("is_repeat", is_repeat, METH_VARARGS),
+        PY_METHOD("set_timer", set_timer, METH_VARARGS),
+        PY_METHOD("cancel_timer", cancel_timer, METH_O),
+        PY_METHOD("enqueue", enqueue, METH_VARARGS),
+        PY_METHOD("request", request, METH_O),
         {0},
     };
-    static PyType_Slot txn_slots[] = {{Py_tp_methods, methods}, {0}};
+    static PyType_Slot txn_slots[] = {{Py_tp_methods, methods}, {Py_tp_dealloc, txn_dealloc}, {0}};
     static PyType_Slot scan_slots[] = {
         {Py_tp_iter, PyObject_SelfIter},
         {Py_tp_iternext, scan_next},

@@ -12,12 +12,12 @@ import typing
 
 from . import _native as lib
 from .results import Error
-from .tools import backlog, data, serve
+from .tools import data, serve
 
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
-STATES = (*backlog.STATES, backlog.ANY)
+MOVED = ("work", "retry", "discard")  # to the command zmqnet, which needs no class
 EPILOG = (
     "The options may also come from the environment variables of zmqnet.open(). If the module "
     "opens the service on import, the arguments of that call are their defaults. The exit code is "
@@ -50,42 +50,6 @@ def make_parser() -> Parser:
     p.add_argument("service", metavar="MODULE:CLASS", nargs="+")
     add_place(p)
     add_replica_options(p)
-
-    p = add(
-        backlog.work,
-        "show the timers and tasks of a running service",
-        "It prints totals, and lists the items that were suspended after repeated failures. "
-        "Remove the "
-        "cause, and then use the subcommand retry. Or delete them with the subcommand discard.",
-    )
-    add_target(p)
-    p.add_argument(
-        "--call", metavar="NAME", help="show only the items that call this command or task"
-    )
-    p.add_argument(
-        "--state",
-        choices=STATES,
-        default=STATES[0],
-        help="list the items in this state (default: suspended)",
-    )
-    p.add_argument("--json", action="store_true", help="print only the list, as JSON Lines")
-
-    p = add(
-        backlog.retry,
-        "retry suspended timers and tasks",
-        "Their count of failed attempts is reset.",
-    )
-    add_selection(p)
-    p.set_defaults(state=STATES[0])
-
-    p = add(backlog.discard, "delete timers and tasks", "A running task is not interrupted.")
-    add_selection(p)
-    p.add_argument(
-        "--state",
-        choices=STATES,
-        default=STATES[0],
-        help="the state that --all and --call select (default: suspended)",
-    )
 
     p = add(
         data.export,
@@ -194,32 +158,12 @@ def add_backup(p: Parser) -> None:
     )
 
 
-def add_selection(p: Parser) -> None:
-    add_target(p)
-    p.add_argument(
-        "ids",
-        metavar="ID",
-        nargs="*",
-        help="the id of a timer or task, as listed by the subcommand work",
-    )
-    p.add_argument(
-        "--call", metavar="NAME", help="select the suspended items that call this command or task"
-    )
-    p.add_argument("--all", action="store_true", help="select all suspended timers and tasks")
-
-
-def parse_arguments() -> argparse.Namespace:
-    """Before Python 3.12, argparse does not find the ids if they follow an option."""
-    parser = make_parser()
-    arguments, rest = parser.parse_known_args()
-    if "ids" in arguments and not any(word.startswith("-") for word in rest):
-        arguments.ids += rest
-        return arguments
-    return parser.parse_args()
-
-
 def main() -> int:
-    arguments = parse_arguments()
+    if (verb := "".join(sys.argv[1:2])) in MOVED:
+        text = f"{verb} is now a subcommand of zmqnet. Run: zmqnet --data DIRECTORY {verb} --help"
+        print(f"zmqnet: {text}", file=sys.stderr)
+        return EXIT_USAGE
+    arguments = make_parser().parse_args()
     if arguments.run is serve.serve:
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:

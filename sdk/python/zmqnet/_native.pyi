@@ -16,6 +16,10 @@ VERSION: str
 
 # The constants of the headers, without "ZMQNET_", and further kinds of items.
 ATTEMPTS_MAX: int
+AUTHORITY_OPERATOR: int
+AUTHORITY_ORDINARY: int
+AUTHORITY_TASK: int
+AUTHORITY_TIMER: int
 CANNOT_APPLY: int
 CAUSE_LEGACY: int
 CAUSE_MESH: int
@@ -60,6 +64,9 @@ EUNCHANGED: int
 EUNKNOWN: int
 ITEM_DELIVERY: int
 ITEM_EVENT: int
+FUNCTION_COMMAND: int
+FUNCTION_QUERY: int
+FUNCTION_TASK: int
 ITEM_LOG_LINE: int
 ITEM_MESSAGE: int
 ITEM_NO_STATUS: int
@@ -152,9 +159,69 @@ class Txn:
     def count(self, low: bytes, high: bytes, /) -> int: ...
     def put(self, key: bytes, value: bytes, /) -> None: ...
     def delete(self, key: bytes, /) -> None: ...
-    def savepoint(self) -> int: ...
-    def refuse_but_commit(self, savepoint: int, /) -> None: ...
-    def fail(self) -> None: ...
+    def authority(self) -> int: ...
+    def enter(self, name: str, /) -> int:
+        """Counts the call under this function. Returns 0, or the code of a refusal."""
+    def is_repeat(self, key: str, spelling: str, is_final: bool, /) -> bool:
+        """zn_core_is_repeat() of src/service/core/core.h."""
+    def set_timer(
+        self, key: str | None, delay_us: int, time_us: int, command: str, body: bytes, /
+    ) -> None: ...
+    def cancel_timer(self, key: str, /) -> bool: ...
+    def enqueue(self, task: str, body: bytes, /) -> str: ...
+    def request(self, body: bytes, /) -> tuple[int, bytes]:
+        """A request of src/service/core/requests.h. Returns its code and its reply."""
+
+# ---- core.c ----
+
+ATTEMPT_CANCELLED: int
+ATTEMPT_DONE: int
+ATTEMPT_FAILED: int
+ATTEMPT_FAILED_FOR_GOOD: int
+ATTEMPT_POSTPONED: int
+ORDER_START: int
+ORDER_TIME_OUT: int
+WORK_ATTEMPTS: int
+WORK_ATTEMPTS_MAX: int
+
+@final
+class Driver:
+    """src/service/driver.h. A function is a struct zmqnet_function, as a tuple."""
+
+    def __new__(cls, functions: list[Any], /) -> Driver: ...
+    def attach(self, log: Raft, is_paused: bool, /) -> Outcome: ...
+    def start_work(self) -> None: ...
+    def take_order(self) -> tuple[int, int, int, int, str, bytes] | None:
+        """Blocks. Returns None once the driver is detached."""
+    def finish(
+        self, number: int, result: int, error: bytes, retry_delay_us: int, retry_at_us: int, /
+    ) -> None: ...
+    def begin_stop(self) -> None: ...
+    def await_stop(self) -> None: ...
+    def detach(self) -> None: ...
+
+@final
+class World:
+    """The records and the clock of a sandbox. It starts with a copy of `records`."""
+
+    def __new__(cls, time_us: int, records: Txn = ..., /) -> World: ...
+    def time_us(self) -> int: ...
+    def read(self) -> Txn:
+        """A read-only copy of the records, which takes constant time."""
+
+@final
+class Release:
+    """One release in a sandbox."""
+
+    def __new__(
+        cls, world: World, functions: list[Any], callbacks: dict[str, object], /
+    ) -> Release: ...
+    def call(self, body: bytes, is_command: bool, authority: int, /) -> tuple[int, bytes]: ...
+    def advance(self, end_us: int, /) -> Any:
+        """Returns None at the end, an order, or (is_of_timer, text) after a failure."""
+    def finish(
+        self, number: int, result: int, error: bytes, retry_delay_us: int, retry_at_us: int, /
+    ) -> None: ...
 
 # ---- items.c, node.c and calls.c ----
 
@@ -212,10 +279,10 @@ def request(
     node: Node, peer: Name, body: bytes, options: tuple[int, ...], timeout_ms: int, number: int, /
 ) -> int: ...
 def submit(
-    node: Node, log: Name, body: bytes, key: bytes | None, retry_token: bytes, timeout_ms: int, number: int, /
+    node: Node, log: Name, body: bytes, key: bytes | None, retry_token: bytes, authority: int, timeout_ms: int, number: int, /
 ) -> int: ...
 def query(
-    node: Node, log: Name, body: bytes, key: bytes | None, known_hash: int, timeout_ms: int, number: int, /
+    node: Node, log: Name, body: bytes, key: bytes | None, known_hash: int, authority: int, timeout_ms: int, number: int, /
 ) -> int: ...
 def cancel_query(node: Node, number: int, /) -> int: ...
 def status(

@@ -512,6 +512,7 @@ class Node:
         shard_key: Body | None,
         retry: Error | None,
         timeout: float | None,
+        authority: int = lib.AUTHORITY_ORDINARY,
     ) -> Call:
         body = to_bytes(entry, "the entry")
         key, timeout_ms = key_of(shard_key), self._timeout_ms(timeout)
@@ -520,10 +521,10 @@ class Node:
             name = self._log_name(log)
         except Error as error:
             raise error_of_retry(error, retry) from None
-        if key is None and name in self._handle.rafts:
+        if key is None and name in self._handle.rafts and not authority:
             start = functools.partial(self._handle.rafts[name].append, body, token)
         else:
-            start = functools.partial(lib.submit, self._handle.node, name, body, key, token)
+            start = functools.partial(lib.submit, self._handle.node, name, body, key, token, authority)
         call = Call(self, Kind.APPEND, start, timeout_ms, len(body))
         call.retry, call.target = retry, name
         return call
@@ -535,12 +536,13 @@ class Node:
         shard_key: Body | None,
         timeout: float | None,
         known_hash: int,
+        authority: int = lib.AUTHORITY_ORDINARY,
     ) -> Call:
         in_range("known_hash", known_hash, 0, HASH_MAX)
         body = to_bytes(query, "the query")
         name = self._log_name(log)
         node, key = self._handle.node, key_of(shard_key)
-        start = functools.partial(lib.query, node, name, body, key, known_hash)
+        start = functools.partial(lib.query, node, name, body, key, known_hash, authority)
         kind = Kind.BLOCKING_QUERY if known_hash else Kind.READ
         call = Call(self, kind, start, self._timeout_ms(timeout), len(body))
         call.target = name

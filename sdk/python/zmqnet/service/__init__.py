@@ -6,20 +6,19 @@
     opening       open() and open_all(), and their settings
     reports       sql() and export(), which run the command
     handle        calls with their retries
+    operators     Operator, which lists and changes stored work
+    retries       when a call is tried again
     host          the thread that runs the replica while this worker is elected
     election      which worker that is: the locks and files in the service's directory
     process       what kind of process this is
     replica       the running replica: a transactional log for each service, and its deploy
-    scheduler     the leader's thread that starts timers and tasks
     tasks         runs the attempts of tasks
 
     executor      runs each call as a transaction, and turns exceptions into outcomes
     deadline      interrupts a call that runs too long
-    metrics       the counters of calls, and the text for /metrics
-    admin         the requests of the operator's tools
+    admin         the requests of an import
     exchange      import
     deferred      set_timer(), cancel_timer() and enqueue()
-    idempotency   idempotency keys
     deploy        how a release takes effect: new fields, indexes and migrations
     state         `self` of a call, its commit, and removed fields
     definition    a class: its fields, tables, indexes and methods
@@ -30,17 +29,18 @@
     declarations  the types of tables and indexes
     transaction   what fields and tables share during a call
 
-    work          the stored timers and tasks, and their states
     catalog       the stored schema, and the entries of stored indexes
     annotations   builds the codec for a type annotation
     schema        the rules by which a release may extend the stored types
     foreign       the fields that Node.js has created, and what Python would misread in them
+    store         the record store, and the requests to the core
+    methods       the decorators, and context()
+    cron          the times of a cron expression
     layout        the keys of the records
     records       the codecs of classes with named fields
     values        the other codecs between Python's values and JSON
-    store         the record store, in a log or in memory
-    methods       the decorators, and context()
 
+The rules of timers, tasks and idempotency keys are in C, in src/service/core.
 docs/reference/service-protocol.md has the formats, which the package for Node.js shares."""
 
 from .backups import Backup, open_backup
@@ -48,8 +48,9 @@ from .declarations import descending
 from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
-from .methods import command, context, migration, periodic, query, task
+from .methods import PermanentFailure, Retry, command, context, migration, periodic, query, task
 from .opening import AsyncServices, Services, open, open_all
+from .operators import Operator
 from .replica import Leadership
 from .reports import export, sql
 from .state import delete_removed, removed
@@ -66,8 +67,11 @@ __all__ = [
     "Index",
     "Leadership",
     "Method",
+    "Operator",
+    "PermanentFailure",
     "QueryMethod",
     "Range",
+    "Retry",
     "Service",
     "ServiceWatch",
     "Services",

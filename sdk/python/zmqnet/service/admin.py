@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: MIT
-"""The requests of the operator's tools, as a replica answers them. They have the form
-{"admin": "name", ...}, and docs/reference/service-protocol.md lists them."""
+"""The requests of an import, as a replica answers them. They need the types of the class, whereas
+the core answers all other requests of the tools. docs/reference/service-protocol.md lists them."""
 
 from __future__ import annotations
 
-import time
 import typing
 
+from .._answers import logger
 from ..results import Refused
-from . import exchange, work
+from . import exchange
 from .catalog import Catalog
 from .definition import Definition
 from .exchange import CONFLICT
@@ -17,11 +17,12 @@ from .store import Store
 from .values import Json, Mismatch, show
 
 MALFORMED = 400
-NOT_FOUND = 404
 
 
-def is_request(message: Json) -> bool:
-    return type(message) is dict and type(message.get("admin")) is str and "call" not in message
+def name_of(request: Json) -> str:
+    if type(request) is not dict or type(request.get("admin")) is not str:
+        raise Refused(MALFORMED, 'a request is JSON of the form {"admin": "name", ...}')
+    return str(request["admin"])
 
 
 def member(request: Json, name: str, cls: type, is_required: bool = False) -> typing.Any:
@@ -32,57 +33,34 @@ def member(request: Json, name: str, cls: type, is_required: bool = False) -> ty
 
 
 def answer(request: Json, store: Store, definition: Definition) -> Json:
-    if request["admin"] == "backlog":
-        rows = work.backlog(store, time.time_ns() // 1000)
-        return [
-            {**r, "is_missing": (r["kind"], r["call"]) not in definition.attempts} for r in rows
-        ]
-    if request["admin"] == "check_import":
-        exchange.check_empty(store, definition.name)
-        return None
-    if request["admin"] != "list":
+    if name_of(request) != "check_import":
         raise Refused(MALFORMED, f"there is no query {show(request['admin'])} for operators")
-    items = select(request, store)
-    return {"items": list(map(work.describe, items)), "after": cursor_after(items)}
-
-
-def select(request: Json, store: Store) -> list[work.Item]:
-    if (id := member(request, "id", str)) is not None:
-        if not (item := work.find(store, id)):
-            raise Refused(NOT_FOUND, f"there is no timer or task with the id {show(id)}")
-        return [item]
-    wanted = member(request, "state", str, is_required=True)
-    states = "".join(state for state, name in work.STATE_NAMES.items() if name == wanted)
-    try:
-        after = bytes.fromhex(member(request, "after", str) or "")
-    except ValueError:
-        raise Refused(MALFORMED, '"after" must be from the previous reply') from None
-    return work.select(store, states, member(request, "name", str), after)
-
-
-def cursor_after(items: list[work.Item]) -> str | None:
-    return items[-1].entry().hex() if items else None
+    exchange.check_empty(store, definition.name)
+    return None
 
 
 def perform(
-    request: Json, store: Store, definition: Definition, catalog: Catalog, now_us: int
+    request: Json, store: Store, definition: Definition, catalog: Catalog, now_us: int, is_logged: bool
 ) -> Json:
-    action = request["admin"]
-    if action in ("retry", "discard"):
-        return change_work(request, store, now_us)
+    action = name_of(request)
     if action not in ("begin_import", "import", "finish_import"):
         raise Refused(MALFORMED, f"there is no command {show(action)} for operators")
 
     id = member(request, "id", str, is_required=True)
     if action == "begin_import":
         try:
-            return exchange.begin_import(store, definition, id, member(request, "header", dict))
+            is_ready = exchange.begin_import(store, definition, id, member(request, "header", dict))
         except (Misfit, Mismatch) as error:
             raise Refused(CONFLICT, error) from None
+        if is_ready and is_logged:
+            logger.warning("%s: an operator has begun an import", definition.name)
+        return is_ready
     if catalog.schema.get("import", {}).get("id") != id:
         raise Refused(CONFLICT, "another import has replaced this one")
     if action == "finish_import":
         exchange.finish_import(store)
+        if is_logged:
+            logger.warning("%s: an operator has finished an import", definition.name)
         return None
     text = exchange.join_parts(store, member(request, "text", str, is_required=True))
     loader = exchange.Loader(store, definition, catalog, now_us)
@@ -93,21 +71,3 @@ def perform(
         except (Mismatch, Refused) as error:
             raise Refused(MALFORMED, f"line {number}: {error}") from None
     return None
-
-
-def change_work(request: Json, store: Store, now_us: int) -> int:
-    """Returns the number of items that it has changed. Only a suspended item can be retried,
-    because a pending timer must not fire early."""
-    is_retry = request["admin"] == "retry"
-    state = "suspended" if is_retry else member(request, "state", str)
-    changed_n = 0
-    for id in dict.fromkeys(map(str, member(request, "ids", list, is_required=True))):
-        item = work.find(store, id)
-        if not item or state not in (None, work.STATE_NAMES[item.state]):
-            continue
-        if is_retry:
-            work.resume(store, item, now_us)
-        else:
-            work.delete(store, item)
-        changed_n += 1
-    return changed_n

@@ -3,8 +3,8 @@
 
 from __future__ import annotations
 
-import datetime
 import os
+import time
 import typing
 
 from .. import _native as lib
@@ -13,10 +13,7 @@ from .catalog import FORMAT, read_schema
 from .definition import Definition
 from .methods import CommandMethod, P, QueryMethod, R, S
 from .opening import program_of
-from .store import MemoryStore, Store
-from .testing import Sandbox, World
-
-ABOVE_ALL_KEYS = b"\xff" * (lib.RECORD_KEY_MAX + 1)
+from .testing import Sandbox
 
 
 class Backup(typing.Generic[S]):
@@ -49,21 +46,17 @@ def open_backup(service: type[S], path: Path, *, program: str | None = None) -> 
 
     Raises Error if the file is not a valid backup of this service, or if the class would misread
     it. Raises Failed if a migration fails."""
-    store = read_backup(path, program_of(Definition(service), program))
-    return Backup(deploy_on(store, service))
+    world = read_backup(path, program_of(Definition(service), program))
+    return Backup(deploy_on(world, service))
 
 
-def read_backup(path: Path, name: str) -> MemoryStore:
+def read_backup(path: Path, name: str) -> lib.World:
     if os.path.isdir(path):
         raise Error(f"{path} is a directory. Name the backup file of {name}", lib.ECONFIG)
-    store = MemoryStore()
-
-    def copy(records: Store) -> None:
-        for key, value in records.scan(b"", ABOVE_ALL_KEYS):
-            store.put(key, value)
-            store.end(has_succeeded=True)
-
-    status, text, program = lib.read_backup(os.fsencode(path), copy)
+    worlds: list[lib.World] = []
+    status, text, program = lib.read_backup(
+        os.fsencode(path), lambda records: worlds.append(lib.World(now_us(), records))
+    )
     check(status, text)
     if program != name:
         raise Error(
@@ -71,15 +64,19 @@ def read_backup(path: Path, name: str) -> MemoryStore:
             f"set the option `program` to {program}",
             lib.ECONFIG,
         )
-    schema = read_schema(store)
+    schema = read_schema(worlds[0].read())
     if not schema or schema["format"] != FORMAT:
         raise Error(f"{path} does not contain a service that this version of zmqnet can read")
     if "import" in schema:
         raise Error(f"the data of {name} is incomplete, because an import had not finished")
-    return store
+    return worlds[0]
 
 
-def deploy_on(store: MemoryStore, cls: type[S]) -> Sandbox[S]:
+def now_us() -> int:
+    return time.time_ns() // 1000
+
+
+def deploy_on(world: lib.World, cls: type[S]) -> Sandbox[S]:
     """Builds the indexes of the class, and runs its migrations. No timer or task runs unless the
     caller advances the clock of the sandbox."""
-    return Sandbox._on(World(store, datetime.datetime.now(datetime.timezone.utc)), cls)
+    return Sandbox._on(world, cls)

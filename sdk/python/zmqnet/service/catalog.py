@@ -18,7 +18,7 @@ from .. import _native as lib
 from ..results import Refused
 from . import layout
 from .schema import Misfit, fields_in
-from .store import Store
+from .store import Store, request
 from .values import Json, Mismatch, Type, from_text, show
 
 FORMAT = 1
@@ -58,6 +58,10 @@ def write_schema(store: Store, schema: Json) -> None:
     revision = hashlib.sha256(to_json(schema)).hexdigest()[:16]
     store.put(layout.SCHEMA, to_json({**schema, "revision": revision}))
     store.put(layout.REVISION, revision.encode())
+    # A periodic command keeps its due time while any member announces it, so a rolling deploy does
+    # not restart its interval.
+    periodic = [name for member in schema["members"].values() for name in member.get("periodic", ())]
+    request(store, {"admin": "follow", "held": "import" in schema, "periodic": periodic})
 
 
 def identity_of(declaration: Json) -> str:

@@ -189,41 +189,69 @@ class Quarantine:
             del self._until[next(iter(self._until))]
 
 
-class Detached:
-    """A function in a thread of its own. Its caller can abandon it even while it is blocked in C.
-    `on_end` runs in that thread, after `outcome` has been set."""
+class Pool:
+    """Threads that are reused. Libraries such as Django keep a connection for each thread, so a new
+    thread for each task would exhaust the database. A thread starts whenever none is idle."""
 
-    def __init__(
-        self,
-        function: typing.Callable[[], object],
-        on_end: typing.Callable[[], object],
-        may_wait: bool,
-    ) -> None:
+    def __init__(self, may_wait: bool) -> None:
+        self._may_wait = may_wait
+        self._idle: list[Mailbox] = []
+        self._is_closed = False
+
+    def start(self, job: Interruptible, then: typing.Callable[[], object]) -> None:
+        """`then` runs after the job, and must not block. The job's thread is already idle at that
+        time, so a job that `then` causes needs no other thread."""
+        try:
+            self._idle.pop().put((job, then))
+        except IndexError:
+            Thread(lambda: self._serve(Mailbox(), job, then), self._may_wait)
+
+    def close(self) -> None:
+        self._is_closed = True
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop().put((None, None))
+
+    def _serve(self, jobs: Mailbox, job: typing.Any, then: typing.Any) -> None:
+        while job:
+            job.run()
+            if job.is_interrupted:  # which may have left the thread's connections in any state
+                then()
+                return
+            self._idle.append(jobs)
+            then()
+            del job, then
+            if self._is_closed:
+                self.close()
+            job, then = jobs.get()
+
+
+class Interruptible:
+    """A function for a Pool. Its caller can abandon it even while it is blocked in C."""
+
+    def __init__(self, function: typing.Callable[[], object]) -> None:
         self.outcome: Outcome | None = None
-        self._lock = new_lock()  # keeps the thread alive, because its id may be reused
+        self.is_interrupted = False
+        self._function = function
+        self._lock = new_lock()  # keeps the thread from moving on to another function
         self._target = 0  # the thread, while the function runs
-        self._is_interrupted = False
-        Thread(lambda: self._run(function, on_end), may_wait)
 
-    def _run(
-        self, function: typing.Callable[[], object], on_end: typing.Callable[[], object]
-    ) -> None:
+    def run(self) -> None:
         outcome: Outcome
         try:
             try:
                 self._target = get_ident()
-                if self._is_interrupted:
+                if self.is_interrupted:
                     raise DeadlineExceeded
-                outcome = function(), None
+                outcome = self._function(), None
             finally:
                 with self._lock:
                     self._target = 0
-                    if self._is_interrupted:
+                    if self.is_interrupted:
                         raise_in_thread(get_ident(), None)
         except BaseException as error:
             outcome = None, error
         self.outcome = outcome
-        on_end()
 
     def interrupt(self) -> DeadlineExceeded:
         """Call it at most once. Returns an exception that shows where the function was."""
@@ -231,7 +259,7 @@ class Detached:
         while is_in_logging(self._target) and time.monotonic() < give_up_at:
             sleep(DEFERRED_TICK_SECONDS)
         with self._lock:
-            self._is_interrupted = True
+            self.is_interrupted = True
             frame, trace = sys._current_frames().get(self._target), None
             if self._target:
                 raise_in_thread(self._target, DeadlineExceeded)

@@ -7,12 +7,13 @@ import collections
 import dataclasses
 import hashlib
 import inspect
+import math
 import typing
 
 import pydantic
 from pydantic_core import from_json, to_json
 
-from . import work
+from .. import _native as lib
 from .annotations import Compiler, Declared, Use, constant_default, fields_of, origin_of
 from .annotations import split_annotated, stored_name, type_hints, with_default
 from .declarations import IndexType, TableType
@@ -23,6 +24,7 @@ from .tables import Index, Table
 from .values import ALWAYS_PARSES_BYTES, Json, Mismatch, Scope, dump, from_text
 
 SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
+INTERVAL_OF_PACKAGE = 2**64 - 1  # as in src/service/core/release.h
 
 
 class Signature:
@@ -110,6 +112,13 @@ class Signature:
         json = self.args.encode(given, scope)
         return json, [name for name, is_default in defaulted.items() if is_default]
 
+    def normal_form(self, given: dict[str, object], sent: Json) -> Json:
+        """The JSON that all spellings of these arguments share, or None if that is `sent`."""
+        if self._has_defaults:
+            return self.without_defaults(given)[0]
+        text = self.args.plan.write(given, Scope())
+        return None if text == to_json(sent) else from_json(text)
+
     def stored_call(self, given: dict[str, object]) -> bytes:
         """The call of a timer or a task. It names the fields that have their defaults, so that the
         previous release can still run it after a rollback."""
@@ -137,6 +146,7 @@ class TaskSignature(Signature):
         self.timeout = task.timeout
         self.concurrency = task.concurrency
         self.attempts = task.attempts
+        self.rate = task.rate
 
 
 class Definition:
@@ -178,13 +188,10 @@ class Definition:
         for name, member in (item for base in cls.__mro__ for item in vars(base).items()):
             if isinstance(member, (Method, TaskFunction)):
                 self.names_of.setdefault(id(member.function), []).append(name)
-        self.intervals_us = self._find_intervals(members)
-        # The functions that this release can run as work, and how often each may fail.
-        self.attempts: dict[work.Function, int] = {
-            **{(work.TIMER, name): work.TIMER_ATTEMPTS for name in self.commands},
-            **{(work.PERIODIC, name): work.TIMER_ATTEMPTS for name in self.intervals_us},
-            **{(work.TASK, name): task.attempts for name, task in self.tasks.items()},
-        }
+        self.periodic = self._find_periodic(members)
+        # As the core numbers them.
+        self.functions: list[Signature] = [*self.signatures.values(), *self.tasks.values()]
+        self.declarations = [declaration_of(s, members[s.name]) for s in self.functions]
         self.migrations = self._find_migrations(members.values())
         self.version = max(self.migrations, default=1)
 
@@ -278,15 +285,22 @@ class Definition:
                     "and a default_factory. Write a constant in capitals, or as a ClassVar"
                 )
 
-    def _find_intervals(self, members: dict[str, typing.Any]) -> dict[str, int]:
-        intervals_us = {n: members[n].interval_us for n in self.commands if members[n].interval_us}
-        for name in intervals_us:
+    def _find_periodic(
+        self, members: dict[str, typing.Any]
+    ) -> dict[str, CommandMethod[typing.Any, ..., typing.Any]]:
+        periodic = {n: m for n in self.commands if (m := members[n]).interval_us or m.cron}
+        for name in periodic:
             for field in self.commands[name].args.fields.values():
                 if field.is_required:
                     raise TypeError(
                         f"{self.name}.{name} is periodic, so `{field.name}` needs a default"
                     )
-        return intervals_us
+        return periodic
+
+    def next_time_us(self, function: int, after_us: int) -> int:
+        """The core's callback for a periodic command with a cron expression."""
+        cron = self.periodic[self.functions[function].name].cron
+        return cron.next_us(after_us) if cron else 0
 
     def _find_migrations(
         self, members: typing.Iterable[object]
@@ -301,6 +315,18 @@ class Definition:
             if version < max(found) and version + 1 not in found:
                 raise TypeError(f"{self.name} lacks @zmqnet.migration({version + 1})")
         return found
+
+
+def declaration_of(signature: Signature, method: typing.Any) -> tuple[object, ...]:
+    """A struct zmqnet_function, as native/core.c reads it."""
+    if isinstance(signature, TaskSignature):
+        timeout_ms = math.ceil(round(1000 * signature.timeout, 3))
+        limits = signature.attempts, timeout_ms, signature.concurrency, signature.rate or 0.0
+        return signature.name, lib.FUNCTION_TASK, False, 0, *limits
+    if not signature.is_command:
+        return signature.name, lib.FUNCTION_QUERY, False, 0, 0, 0, 0, 0.0
+    interval_ms = INTERVAL_OF_PACKAGE if method.cron else -(-method.interval_us // 1000)
+    return signature.name, lib.FUNCTION_COMMAND, method.is_internal, interval_ms, 0, 0, 0, 0.0
 
 
 def is_table(annotation: object) -> bool:

@@ -84,7 +84,7 @@ class Release:
             "version": definition.version,
             "indexes": list(self._indexes),
             "queries": list(definition.queries),
-            "periodic": list(definition.intervals_us),
+            "periodic": list(definition.periodic),
             "services": list(services),
             "paused": int(is_paused),  # a number, so that a full store can still change it
         }

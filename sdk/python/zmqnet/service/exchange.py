@@ -13,17 +13,19 @@ import uuid
 
 from pydantic_core import from_json, to_json
 
-from ..results import CODE_MAX, Refused
-from . import deploy, foreign, idempotency, layout, work
+from ..results import Refused
+from . import deploy, foreign, layout
 from .catalog import FORMAT, Catalog, identity_of, read_schema, split_row, timed, write_schema
 from .definition import Definition
-from .methods import ATTEMPTS_MAX
+from .methods import ATTEMPTS_MAX, KEY_MAX
 from .rows import check_sizes
-from .store import Store
-from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, dump, has_half_pair, show
+from .store import Store, pages, request, stored_items
+from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, dump, format_time
+from .values import has_half_pair, show
 
-DATA = (layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK)
-DERIVED = (layout.INDEX, layout.OUTCOME_BY_TIME, layout.OUTCOME_BYTES, layout.QUEUE, layout.PART)
+DATA = (layout.FIELD, layout.TABLE)
+DERIVED = (layout.INDEX, layout.PART)
+TIMER, PERIODIC, TASK = KINDS_OF_WORK = ("timer", "periodic", "task")
 PARTS_MAX = 128
 CONFLICT = 409
 
@@ -52,7 +54,16 @@ CLASS_NAMES = {
 
 
 def count_lines(store: Store) -> int:
-    return 2 + sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
+    counts = request(store, {"admin": "count"})
+    return int(2 + count_data(store) + counts["items"] + counts["keys"])
+
+
+def count_data(store: Store) -> int:
+    return sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
+
+
+def time_text(time_us: int) -> str:
+    return format_time(layout.time_of(time_us))
 
 
 def lines_of(store: Store) -> typing.Iterator[bytes]:
@@ -66,25 +77,24 @@ def lines_of(store: Store) -> typing.Iterator[bytes]:
         head = b'{"type":"row","table":%b' % to_json(name)
         for _, record in store.scan(*layout.range_of(layout.table_prefix(name))):
             yield b'%b,"key":%b,"value":%b}' % (head, *split_row(record))
-    for item in work.items_in_order(store):
+    for item in stored_items(store):
         yield to_json(line_of(item))
-    for entry, _ in store.scan(*idempotency.BY_TIME):
-        outcome = idempotency.find(store, name := entry[9:].decode(), 0)
-        assert outcome
-        line = {"type": "idempotency_key", "key": name, "time": work.time_text(outcome.time_us)}
-        reply = outcome.reply.decode(errors="replace")
-        yield to_json({**line, "code": outcome.code, "hashes": outcome.hashes, "reply": reply})
+    for page in pages(lambda body: request(store, body), {"admin": "list_keys"}):
+        for outcome in page["keys"]:
+            time = time_text(outcome.pop("time_us"))
+            yield to_json({"type": "idempotency_key", "time": time, **outcome})
     yield b'{"type":"end"}'
 
 
-def line_of(item: work.Item) -> Json:
-    line: Json = {"type": item.kind}
-    if item.id.startswith(f"{work.TIMER}:"):
-        line["key"] = item.id.partition(":")[2]
-    elif item.kind != work.PERIODIC:
-        line["id"] = item.id
-    line.update(from_json(item.call), due=work.time_text(item.due_us))
-    history = dict(failures=item.failures, suspended=item.state == work.SUSPENDED, error=item.why())
+def line_of(item: Json) -> Json:
+    line: Json = {"type": item["kind"]}
+    if item["id"].startswith(f"{TIMER}:"):
+        line["key"] = item["id"].partition(":")[2]
+    elif item["kind"] != PERIODIC:
+        line["id"] = item["id"]
+    line.update(from_json(item["body"]), due=time_text(item["due_us"]))
+    is_suspended = item["state"] == "suspended"
+    history = dict(failures=item["failures"], suspended=is_suspended, error=item["error"])
     return {**line, **{name: value for name, value in history.items() if value}}
 
 
@@ -134,9 +144,9 @@ def check_line(line: Json) -> str:
 
 def check_empty(store: Store, name: str) -> None:
     """Periodic commands do not count as data, and neither does an unfinished import."""
-    periodic_n = store.count(*layout.range_of(layout.WORK + f"{work.PERIODIC}:".encode()))
-    records_n = sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
-    if records_n > periodic_n and "import" not in read_schema(store):
+    counts = request(store, {"admin": "count"})
+    records_n = count_data(store) + counts["items"] - counts["periodic"] + counts["keys"]
+    if records_n > 0 and "import" not in read_schema(store):
         raise Refused(
             CONFLICT,
             f"{name} already has data, and an import needs an empty service. Nothing was changed. "
@@ -173,7 +183,7 @@ def begin_import(store: Store, definition: Definition, id: str, header: Json) ->
         store.delete(key)
         if record is None:
             return False
-    return True
+    return bool(request(store, {"admin": "clear"}))
 
 
 def finish_import(store: Store) -> None:
@@ -204,7 +214,7 @@ class Loader:
             self._load_row(line["table"], line["key"], line["value"])
         elif kind == "field":
             self._load_field(line["name"], line["value"])
-        elif kind in work.KINDS:
+        elif kind in KINDS_OF_WORK:
             self._load_work(line)
         elif kind == "idempotency_key":
             self._load_outcome(line)
@@ -276,7 +286,7 @@ class Loader:
     def _load_work(self, line: Json) -> None:
         kind, name = line["type"], line["call"]
         call = {"call": name, "args": line.get("args", {})}
-        if not name.isidentifier() or len(name) > idempotency.KEY_MAX:
+        if not name.isidentifier() or len(name) > KEY_MAX:
             raise Mismatch("is not the name of a function", show(name))
         if not self._is_export:
             self._check_call(kind, name, call["args"])
@@ -284,19 +294,33 @@ class Loader:
             call["optional"] = line["optional"]
 
         due_us = parse_time(line, "due") if "due" in line else self._now_us
-        item = work.Item(id_of(line), kind, name, dump(call), due_us)
-        item.state = work.SUSPENDED if line.get("suspended") else work.PENDING
-        item.failures = min(max(line.get("failures", 0), 0), ATTEMPTS_MAX)
-        item.error = line.get("error", "")[: work.ERROR_CHARACTERS_MAX]
-        if work.find(self._store, item.id):
-            raise Mismatch("appears twice in the file", f"the id {show(item.id)}")
-        work.add(self._store, item)
+        item = {
+            "id": id_of(line),
+            "kind": kind,
+            "call": name,
+            "body": dump(call).decode(),
+            "due_us": max(due_us, 0),
+            "failures": min(max(line.get("failures", 0), 0), ATTEMPTS_MAX),
+            "error": line.get("error", ""),
+            "suspended": line.get("suspended", False),
+        }
+        if item["due_us"] >= 2**53:
+            raise Mismatch("must be due before the year 2255", f"the {kind} {name}")
+        self._put("put_item", item, f"the id {show(item['id'])}")
+
+    def _put(self, action: str, members: Json, what: str) -> None:
+        try:
+            request(self._store, {"admin": action, **members})
+        except Refused as refused:
+            if refused.code == CONFLICT:
+                raise Mismatch("appears twice in the file", what) from None
+            raise Mismatch(f"does not match the export format: {refused}", what) from None
 
     def _check_call(self, kind: str, name: str, args: Json) -> None:
         definition = self._definition
-        signature = (definition.tasks if kind == work.TASK else definition.commands).get(name)
-        if not signature or (kind == work.PERIODIC and name not in definition.intervals_us):
-            noun = {work.TIMER: "command", work.PERIODIC: "periodic command", work.TASK: "task"}
+        signature = (definition.tasks if kind == TASK else definition.commands).get(name)
+        if not signature or (kind == PERIODIC and name not in definition.periodic):
+            noun = {TIMER: "command", PERIODIC: "periodic command", TASK: "task"}
             raise Mismatch(f"has no {noun[kind]} {name}", definition.name)
         try:
             signature.args.decode(args, Scope())
@@ -304,15 +328,9 @@ class Loader:
             raise mismatch.at(name)
 
     def _load_outcome(self, line: Json) -> None:
-        key, hashes, reply = parse_key(line), line["hashes"], line["reply"].encode()
-        is_valid = all(type(hash) is str and re.fullmatch("[0-9a-f]{24}", hash) for hash in hashes)
-        if not is_valid or len(hashes) not in (1, 2) or not 0 <= line["code"] < CODE_MAX:
-            raise Mismatch("does not match the export format", f"the idempotency key {show(key)}")
-        if idempotency.find(self._store, key, 0):
-            raise Mismatch("appears twice in the file", f"the idempotency key {show(key)}")
-        check_sizes(0, len(reply) + idempotency.HEADER_BYTES_MAX)
-        outcome = idempotency.Outcome(max(parse_time(line, "time"), 0), line["code"], hashes, reply)
-        idempotency.add(self._store, key, outcome, expired_max=0)
+        outcome = {name: line[name] for name in ("code", "hashes", "reply")}
+        outcome.update(key=parse_key(line), time_us=max(parse_time(line, "time"), 0))
+        self._put("put_key", outcome, f"the idempotency key {show(outcome['key'])}")
 
 
 def is_part_of(json: Json, whole: Json) -> bool:
@@ -335,10 +353,10 @@ def encode_stored_key(key: Json, type_: Json) -> bytes:
 
 
 def id_of(line: Json) -> str:
-    if line["type"] == work.PERIODIC:
-        return f"{work.PERIODIC}:{line['call']}"
+    if line["type"] == PERIODIC:
+        return f"{PERIODIC}:{line['call']}"
     if "key" in line:
-        return f"{work.TIMER}:{parse_key(line)}"
+        return f"{TIMER}:{parse_key(line)}"
     id: str = line.get("id", str(uuid.uuid4()))
     if not re.fullmatch(r"[\w.-]{1,255}", id, re.ASCII):
         text = f"must have 1 to 255 characters from A-Za-z0-9._-, but it is {show(id)}"
@@ -347,14 +365,14 @@ def id_of(line: Json) -> str:
 
 
 def parse_key(line: Json) -> str:
-    if not 1 <= len(line["key"]) <= idempotency.KEY_MAX:
-        raise Mismatch(f"must have 1 to {idempotency.KEY_MAX} characters", '"key"')
+    if not 1 <= len(line["key"]) <= KEY_MAX:
+        raise Mismatch(f"must have 1 to {KEY_MAX} characters", '"key"')
     return str(line["key"])
 
 
 def parse_time(line: Json, member: str) -> int:
     try:
-        return work.to_us(TEXT_KINDS["date-time"].parse(line[member]))
+        return layout.to_us(TEXT_KINDS["date-time"].parse(line[member]))
     except (ValueError, TypeError):
         text = f"must be a time such as 2030-01-01T12:00:00Z, but it is {show(line[member])}"
         raise Mismatch(text, f'"{member}"') from None

@@ -8,10 +8,10 @@ import contextvars
 import decimal
 import functools
 import hmac
+import json
 import math
 import queue
 import secrets
-import time
 import traceback
 import typing
 
@@ -21,13 +21,11 @@ from .. import _native as lib
 from .._answers import logger
 from .._threads import Mailbox
 from ..results import CODE_MAX, Refused, refusal_of
-from . import admin, deploy, idempotency, layout, work
+from . import admin, deploy, layout
 from .catalog import Catalog, read_schema
-from .deadline import DeadlineExceeded, Detached, Quarantine, Watchdog
+from .deadline import DeadlineExceeded, Interruptible, Pool, Quarantine, Watchdog
 from .definition import Definition, Signature
-from .idempotency import KEY_MAX, Outcome
-from .methods import Stamp
-from .metrics import Counters
+from .methods import KEY_MAX, Stamp
 from .schema import Misfit
 from .state import Call, StateClass
 from .store import Store
@@ -35,7 +33,6 @@ from .transaction import NotYet
 from .values import HALF_PAIR, Json, Mismatch, Scope, UnknownField, has_half_pair, is_unicode, show
 
 MALFORMED = 400
-KEY_REUSED = 422
 NOT_YET = 501  # the caller tries again
 FAILED = CODE_MAX
 ABORTED = (lib.ENOSPACE, lib.EABORTED)  # the statuses of a command that the library has failed
@@ -60,6 +57,11 @@ QUARANTINED = (
 
 Reply = tuple[int, bytes]  # with its code, which is 0 for a result
 
+# How a call is spelt for its idempotency key. The packages share this form, and it is on disk.
+canonical = json.JSONEncoder(
+    sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False
+).encode
+
 
 def capture_context() -> contextvars.Context:
     """Calls run in a thread of the library, but with the context variables of the program."""
@@ -76,71 +78,66 @@ class Executor:
         self.definition = definition
         self.revision: bytes | None = None  # of the schema, as the last call saw it
         self.last_error: BaseException | None = None  # only kept without a watchdog, for tests
-        self.counters = Counters(definition)
-        # Gets the seconds until new work is due. That work has not committed yet.
-        self.on_due: typing.Callable[[float], object] = lambda seconds: None
         # Only this process can have its leader run a step. No client knows the secret.
         self._secret = secrets.token_hex(16)
         self._classes = StateClass(definition)
         self._context = context
         self._watchdog = watchdog
+        self._timer_threads = Pool(may_wait=False)
         self._limit_seconds = watchdog.limit_seconds if watchdog else math.inf
         self.quarantine = Quarantine(self._limit_seconds)
         self._catalog: Catalog | None = None
         self._why_not_yet = f"{definition.name} is starting"
+
+    def close(self) -> None:
+        self._timer_threads.close()
 
     def entry_of(self, step: Json) -> bytes:
         return to_json({**step, "secret": self._secret})
 
     def execute(self, body: bytes, store: Store, stamp: Stamp, timeout: float) -> Reply:
         seconds = max(RUN_SECONDS_MIN, timeout - min(ANSWER_SECONDS, timeout / 4))
-        message = parse(body)
-        if is_call(message, COMMAND_MEMBERS):
-            run = self._run_once if "key" in message else self._command
-            name, since = message["call"], time.monotonic()
-            reply, _ = self._limited(seconds, run, message, store, stamp)
-            return self._count("command", name, since, reply)
-        if admin.is_request(message):
+        message, authority = parse(body), store.authority()
+        if authority == lib.AUTHORITY_OPERATOR:
             return self._attempt("the request", seconds, self._administer, message, store, stamp)
+        if is_call(message, COMMAND_MEMBERS):
+            if authority == lib.AUTHORITY_TIMER:
+                return self._fire(message, store, stamp)
+            run = self._run_once if "key" in message else self._command
+            return self._limited(seconds, run, message, store, stamp)[0]
+        if authority == lib.AUTHORITY_TIMER:
+            return NOT_YET, b"this release cannot read the stored call"
         secret = str(message.get("secret")).encode() if type(message) is dict else b""
         if not hmac.compare_digest(secret, self._secret.encode()):
             return malformed(body)
-        if message["step"] == "fire":
-            return self._fire(message, store, stamp, seconds)
-        run = self._dispatch if message["step"] in ("dispatch", "settle") else self._step
-        return self._attempt(self._title_of(message, store), seconds, run, message, store, stamp)
+        title = self._title_of(message, store)
+        return self._attempt(title, seconds, self._step, message, store, stamp)
 
     def query(self, body: bytes, store: Store) -> Reply:
         """Returns CANNOT_APPLY for a query that another replica can answer."""
         message = parse(body)
         if message == {"schema": None}:
             return 0, store.get(layout.SCHEMA) or b"null"
-        if is_call(message, QUERY_MEMBERS):
-            name, since = message["call"], time.monotonic()
-            if body in self.quarantine:
-                reply = FAILED, QUARANTINED.format(name, self.quarantine.seconds).encode()
-            else:
-                reply, was_interrupted = self._limited(math.inf, self._query, message, store, None)
-                self.quarantine.record(name, body, was_interrupted)
-            return self._count("query", name, since, reply)
-        if not admin.is_request(message):
+        if store.authority() == lib.AUTHORITY_OPERATOR:
+            return self._attempt(
+                "the request", ADMIN_QUERY_SECONDS, self._administer, message, store, None
+            )
+        if not is_call(message, QUERY_MEMBERS):
             return malformed(body)
-        return self._attempt(
-            "the request", ADMIN_QUERY_SECONDS, self._administer, message, store, None
-        )
+        name = message["call"]
+        if name in self.definition.queries:
+            store.enter(name)
+        if body in self.quarantine:
+            return FAILED, QUARANTINED.format(name, self.quarantine.seconds).encode()
+        reply, was_interrupted = self._limited(math.inf, self._query, message, store, None)
+        self.quarantine.record(name, body, was_interrupted)
+        return reply
 
     def begin_query(self, store: Store) -> Call:
         """For a tool that reads the state directly."""
         return Call(self._classes, store, self._current_catalog(store), None)
 
     # ---- outcomes ----
-
-    def _count(self, kind: str, name: str, since: float, reply: Reply) -> Reply:
-        code = reply[0]
-        if code not in (NOT_YET, lib.CANNOT_APPLY):
-            has_failed = code < 0 or code == FAILED
-            self.counters.add(kind, name, time.monotonic() - since, has_failed, 0 < code < FAILED)
-        return reply
 
     def _limited(
         self,
@@ -162,14 +159,12 @@ class Executor:
             except DeadlineExceeded:
                 raise
             except BaseException as error:  # also sys.exit(), which could only end this thread
-                store.fail()
                 return self._reply_to(name, error, seconds, is_command)
 
         try:
             reply = watchdog.run(seconds, attempt, is_call=True) if watchdog else attempt()
             return reply, False
         except DeadlineExceeded as error:
-            store.fail()
             error.__context__ = None  # which may be the exception that cannot be printed
             why = AT_CALLERS_DEADLINE if seconds == caller_seconds else AT_LIMIT
             return self._failure(name, error, why.format(seconds), is_command), True
@@ -189,7 +184,6 @@ class Executor:
                 return self._watchdog.run(seconds, in_context, run, message, store, stamp)
             return in_context(run, message, store, stamp)
         except BaseException as error:  # also sys.exit(), which could only end this thread
-            store.fail()
             return self._reply_to(name, error, seconds, stamp is not None)
 
     def _reply_to(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
@@ -214,17 +208,17 @@ class Executor:
 
     # ---- calls ----
 
+    def _enter(self, name: str, store: Store) -> None:
+        if name in self.definition.commands and (code := store.enter(name)):
+            text = f"{name} is internal, so only the timers and tasks of the service can call it"
+            raise Refused(code, text)
+
     def _command(self, message: Json, store: Store, stamp: Stamp) -> Reply:
+        self._enter(message["call"], store)
         catalog = self._current_catalog(store)
         signature = self._find(message["call"], self.definition.commands)
         call = Call(self._classes, store, catalog, stamp)
-        return 0, self._commit(signature, call, decode_args(signature, message))
-
-    def _commit(self, signature: Signature, call: Call, args: dict[str, object]) -> bytes:
-        reply = run(signature, call, args)
-        if call.first_due_us is not None and call.stamp:
-            self.on_due((call.first_due_us - call.stamp.time_us) / work.SECOND_US)
-        return reply
+        return 0, run(signature, call, decode_args(signature, message))
 
     def _query(self, message: Json, store: Store, _: None) -> Reply:
         catalog, name = self._current_catalog(store), message["call"]
@@ -239,35 +233,20 @@ class Executor:
         key, name = message["key"], message["call"]
         if type(key) is not str or not 1 <= len(key) <= KEY_MAX:
             raise Refused(MALFORMED, f"a key must be a string of 1 to {KEY_MAX} characters")
-        # A repeat gets its outcome even if this release would no longer accept the call.
-        first = idempotency.find(store, key, stamp.time_us)
-        exact_hash = idempotency.hash_of(name, message.get("args", {}))
-        if first and exact_hash in first.hashes:
-            return first.code, first.reply
+        self._enter(name, store)
+        # The core answers a repeat, even if this release would no longer accept the call.
+        sent = message.get("args", {})
+        if store.is_repeat(key, canonical([name, sent]), False):
+            return 0, b""
 
         catalog = self._current_catalog(store)
         signature = self._find(name, self.definition.commands)
         call = Call(self._classes, store, catalog, stamp)
         args = decode_args(signature, message)
-        hashes = [exact_hash, idempotency.hash_of(name, signature.without_defaults(args)[0])]
-        if first:
-            if hashes[1] not in first.hashes:
-                raise Refused(
-                    KEY_REUSED, "this key was used for another command or other arguments"
-                )
-            return first.code, first.reply
-        savepoint = store.savepoint()
-        try:
-            code, reply = 0, self._commit(signature, call, args)
-        except Refused as error:
-            if not (refused := refusal(error)) or refused[0] == NOT_YET:
-                raise
-            code, reply = refused
-            store.refuse_but_commit(savepoint)
-        if (size := len(reply)) > lib.RECORD_VALUE_MAX - idempotency.HEADER_BYTES_MAX:
-            raise Mismatch(f"has {size} bytes, which is too much to store with a key", "the result")
-        idempotency.add(store, key, Outcome(stamp.time_us, code, hashes, reply))
-        return code, reply
+        normal = signature.normal_form(args, sent)
+        if store.is_repeat(key, "" if normal is None else canonical([name, normal]), True):
+            return 0, b""
+        return 0, run(signature, call, args)
 
     def _find(self, name: str, methods: dict[str, Signature]) -> Signature:
         if signature := methods.get(name):
@@ -289,82 +268,52 @@ class Executor:
         if not stamp:
             return 0, to_json(admin.answer(message, store, self.definition))
         catalog = self._stored_catalog(store)
-        result = admin.perform(message, store, self.definition, catalog, stamp.time_us)
-        if "import" not in self._stored_catalog(store).schema:
-            self.on_due(0)
+        is_replica = self._watchdog is not None
+        result = admin.perform(message, store, self.definition, catalog, stamp.time_us, is_replica)
         return 0, to_json(result)
 
-    # ---- timers and tasks: the steps of the scheduler ----
+    # ---- timers ----
 
-    def _dispatch(self, message: Json, store: Store, stamp: Stamp) -> Reply:
-        """With `is_full`, it does nothing that needs more space. Without `slots`, it claims no
-        items. The step `settle` has only the outcomes of a former leader."""
-        definition, now_us = self.definition, stamp.time_us
-        schema, is_full = self._stored_catalog(store).schema, message.get("is_full")
-        reply: Json = {"time_us": now_us, "next_us": None, "claims": [], "suspended": []}
-        if "import" in schema:
-            return 0, to_json(reply)
-        outcomes = [{**o, "error": ""} if is_full else o for o in message["outcomes"]]
-        suspended = [work.settle(store, o, definition.attempts, now_us) for o in outcomes]
-        if message["step"] == "dispatch":
-            suspended += work.recover(store, set(message["held"]), stamp.term, now_us)
-        reply["suspended"] = work.report_suspensions([item for item in suspended if item])
-        if message.get("slots") is None:
-            return 0, to_json(reply)
-
-        if not is_full:
-            announced = {name for m in schema["members"].values() for name in m.get("periodic", ())}
-            work.declare_periodic(store, definition.intervals_us, announced, now_us)
-        slots = dict.fromkeys(definition.attempts, work.BATCH_MAX)
-        slots.update({(work.TASK, name): free_n for name, free_n in message["slots"].items()})
-        takes_suspect = message["takes_suspect"]
-        reply["claims"] = work.claim_due(store, slots, takes_suspect, stamp.term, now_us)
-        reply["next_us"] = work.next_due_us(store, slots, takes_suspect)
-        return 0, to_json(reply)
-
-    def _fire(self, step: Json, store: Store, stamp: Stamp, seconds: float) -> Reply:
-        """The reply is whether the timer has ended. A command may have cancelled or replaced the
-        timer since it was claimed."""
-        item, since = work.find(store, step["id"]), time.monotonic()
-        if not item or (item.serial, item.state) != (step["serial"], work.RUNNING):
-            return 0, b"true"
-        if self._watchdog and seconds < TIMER_SECONDS:
-            return 0, b"false"
+    def _fire(self, message: Json, store: Store, stamp: Stamp) -> Reply:
+        """Runs the command of a timer. What this release cannot read makes the timer wait."""
+        name = message["call"]
         try:
             catalog = self._current_catalog(store)
-            in_context: typing.Callable[..., Reply] = self._context.copy().run
-            run = functools.partial(in_context, self._run_timer, item, catalog, stamp)
-            reply = run_detached(run, store) if isinstance(store, lib.Txn) else run(store)
-        except BaseException as error:
-            store.fail()
-            reply = self._reply_to(item.name, error, TIMER_SECONDS, True)
-        return self._count("command", item.name, since, reply)
+            signature = self._find(name, self.definition.commands)
 
-    def _run_timer(self, item: work.Item, catalog: Catalog, stamp: Stamp, store: Store) -> Reply:
-        signature = self._find(item.name, self.definition.commands)
-        call, intervals_us = (
-            Call(self._classes, store, catalog, stamp),
-            self.definition.intervals_us,
-        )
+            def run_command() -> bytes:
+                call = Call(self._classes, store, catalog, stamp)
+                return run(signature, call, decode_stored_args(signature, message))
+
+            in_context = functools.partial(self._context.copy().run, run_command)
+            return 0, self._run_detached(in_context, store) if self._watchdog else in_context()
+        except BaseException as error:
+            if isinstance(error, Mismatch) and error.is_stored:
+                return NOT_YET, str(error).encode(errors="replace")
+            return self._reply_to(name, error, TIMER_SECONDS, True)
+
+    def _run_detached(self, function: typing.Callable[[], bytes], store: Store) -> bytes:
+        """Runs the command of a timer in another thread, which can be abandoned. Each new leader
+        tries a timer again, so a timer that is blocked in C would otherwise stop one replica after
+        another."""
+
+        def borrow_and_run() -> bytes:
+            store.borrow()
+            return function()
+
+        job, ended = Interruptible(borrow_and_run), Mailbox()
         try:
-            args = decode_args(signature, from_json(item.call))
-        except Refused as error:  # which is not a decision of the command, so the timer must stay
-            raise error if error.code == NOT_YET else ValueError(error.text) from None
-        savepoint = store.savepoint()
-        # First, so that the command can set a timer with the same key.
-        if next_us := work.finish_timer(store, item, intervals_us, stamp.time_us):
-            self.on_due((next_us - stamp.time_us) / work.SECOND_US)
-        try:
-            self._commit(signature, call, args)
-        except Refused as error:
-            if not (refused := refusal(error)) or refused[0] == NOT_YET:
-                raise
-            store.refuse_but_commit(savepoint)
-            work.finish_timer(store, item, intervals_us, stamp.time_us)
-            text = "%s: %s has refused its timer (%s) with the code %d: %s"
-            logger.warning(text, self.definition.name, item.name, item.id, error.code, error)
-            return refused
-        return 0, b"true"
+            store.lend()
+            self._timer_threads.start(job, lambda: ended.put(None))
+            with contextlib.suppress(queue.Empty):
+                ended.get(TIMER_SECONDS)
+            outcome = job.outcome
+        finally:
+            store.take_back()
+        reply, error = outcome or (None, job.interrupt())
+        if error is not None:
+            raise error
+        return typing.cast(bytes, reply)
 
     # ---- the stored schema ----
 
@@ -428,8 +377,6 @@ class Executor:
             if message["step"] != "build":
                 raise
             return FAILED, str(error).encode(errors="replace")
-        if message["step"] in ("announce", "migrate"):  # which may add or remove work
-            self.on_due(0)
         return 0, b"null"
 
 
@@ -467,6 +414,14 @@ def decode_args(signature: Signature, message: Json) -> dict[str, object]:
     return args
 
 
+def decode_stored_args(signature: Signature, message: Json) -> dict[str, object]:
+    """For a timer or a task. Some release has accepted the arguments, so they wait for that one."""
+    try:
+        return decode_args(signature, message)
+    except Refused as refused:
+        raise NotYet(refused.text) from None
+
+
 def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
     try:
         result = signature.function(call.state, **args)
@@ -485,39 +440,6 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
         raise
     finally:
         call.end()
-
-
-def run_detached(function: typing.Callable[[Store], Reply], store: lib.Txn) -> Reply:
-    """Runs the command of a timer in another thread, which can be abandoned. Each new leader tries
-    a timer again, so a timer that is blocked in C would otherwise stop one replica after another.
-    """
-    ended = Mailbox()
-
-    def run() -> Reply:
-        store.borrow()
-        return function(store)
-
-    try:
-        store.lend()
-        thread = Detached(run, lambda: ended.put(None), may_wait=False)
-        with contextlib.suppress(queue.Empty):
-            ended.get(TIMER_SECONDS)
-        outcome = thread.outcome
-    finally:
-        store.take_back()
-    reply, error = outcome or (None, thread.interrupt())
-    if error is not None:
-        raise error
-    return typing.cast(Reply, reply)
-
-
-def timer_outcome(claim: Json, reply: Reply) -> Json:
-    """What the next dispatch must store after the step `fire`. None if there is nothing."""
-    code, text = reply
-    if code not in (NOT_YET, FAILED, *ABORTED):
-        return None
-    result = work.POSTPONED if code == NOT_YET else work.FAILED
-    return work.outcome_of(claim, result, text.decode(errors="replace"))
 
 
 def text_of(error: BaseException) -> str:

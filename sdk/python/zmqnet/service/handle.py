@@ -6,7 +6,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-import queue
 import time
 import typing
 
@@ -15,25 +14,25 @@ from typing_extensions import Self
 
 from .. import _native as lib
 from .._answers import logger
+from .._calls import Call as Try
 from .._calls import schedule
 from .._explain import Facts, explain
-from .._threads import Mailbox, Thread
+from .._threads import Thread
 from ..health import Health
 from ..node import Client, to_ms
 from ..results import Error, Refused, ReplyLost, Result, Unknown
-from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS, Watch
+from ..watch import Watch
 from . import process
 from .definition import Definition, Signature
 from .executor import ABORTED, FAILED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
-from .idempotency import check_key
-from .methods import Method, P, QueryMethod, R, S
+from .methods import Method, P, QueryMethod, R, S, check_key
+from .operators import Operator
 from .replica import Hosted, Leadership
+from .retries import PAUSE_SECONDS, is_transient, pause
 from .values import Mismatch, Scope
 
-PAUSE_SECONDS = 0.05  # between two tries
 JOB_RETRY_SECONDS = 1.0
-TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
 
 
 class Failed(Error):
@@ -56,20 +55,6 @@ def signature_of(definition: Definition, method: typing.Any) -> Signature:
 def body_of(signature: Signature, given: dict[str, object], key: str | None) -> bytes:
     tail = b',"key":%b}' % to_json(key) if key and signature.is_command else b"}"
     return signature.head + signature.encode_args(given) + tail
-
-
-def pause(seconds: float) -> None:
-    with contextlib.suppress(queue.Empty):
-        Mailbox().get(seconds)  # lets other greenlets run
-
-
-def is_transient(error: Error, is_command: bool) -> bool:
-    """Whether another try is safe, and may succeed."""
-    if error.receipt and error.receipt.why in WRONG_KEYS:
-        return False
-    if isinstance(error, Unknown) and is_command:
-        return bool(getattr(error.receipt, "retry_token", None))
-    return error.status in TRANSIENT
 
 
 class Call:
@@ -118,6 +103,11 @@ class Call:
         if self.seconds_left < PAUSE_SECONDS:
             raise host.not_ready()
         return True
+
+    def next_try(self, client: Client, authority: int) -> Try:
+        if self.signature.is_command:
+            return client._append(self.body, None, None, self.unknown, self.seconds_left, authority)
+        return client._query(self.body, None, None, self.seconds_left, 0, authority)
 
     def value_of(self, result: Result) -> typing.Any:
         try:
@@ -179,12 +169,14 @@ class Handle(typing.Generic[S]):
         key: str | None,
         timeout: float,
         ready_timeout: float | None,
+        authority: int = lib.AUTHORITY_ORDINARY,
     ) -> None:
         self._host = host
         self._hosted = hosted
         self._key = key
         self._timeout = timeout
         self._ready_timeout = ready_timeout
+        self._authority = authority
 
     def using(self, *, key: str | None = None, timeout: float | None = None) -> Self:
         """Return a handle for the same service with different call options. An option that is None
@@ -201,9 +193,8 @@ class Handle(typing.Generic[S]):
         results are stored."""
         key = self._key if key is None else check_key(key)
         to_ms(timeout)
-        return type(self)(
-            self._host, self._hosted, key, timeout or self._timeout, self._ready_timeout
-        )
+        timeout = timeout or self._timeout
+        return type(self)(self._host, self._hosted, key, timeout, self._ready_timeout)
 
     if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt name
 
@@ -223,6 +214,12 @@ class Handle(typing.Generic[S]):
     def client(self) -> Client:
         """The underlying Client. Use it for backup() and status()."""
         return self._hosted.client
+
+    @property
+    def operator(self) -> Operator:
+        """Lists, retries and discards stored work, and resets the clock."""
+        self._host.notice_fork()
+        return Operator(self._hosted.client, self._timeout)
 
     def _call(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]
@@ -273,6 +270,7 @@ class Service(Handle[S]):
         zmqnet itself refuses calls with these codes:
 
         400        An argument violates a constraint.
+        403        The command is internal.
         409        The command would violate a unique index.
         422        The idempotency key was already used for a different call.
         501        The leader's release still lacked the command when the timeout expired."""
@@ -281,10 +279,7 @@ class Service(Handle[S]):
             pause(OPENING_POLL_SECONDS)
         while True:
             try:
-                if call.signature.is_command:
-                    result = client.append(call.body, retry=call.unknown, timeout=call.seconds_left)
-                else:
-                    result = client.read(call.body, timeout=call.seconds_left)
+                result = client._calls.wait(call.next_try(client, self._authority))
             except Error as error:
                 pause(call.pause_after(error))
             else:
@@ -342,7 +337,8 @@ class Service(Handle[S]):
     @property
     def aio(self) -> AsyncService[S]:
         """An AsyncService for the same service."""
-        return AsyncService(self._host, self._hosted, self._key, self._timeout, self._ready_timeout)
+        options = self._key, self._timeout, self._ready_timeout, self._authority
+        return AsyncService(self._host, self._hosted, *options)
 
     def __enter__(self) -> Self:
         since = time.monotonic()
@@ -386,12 +382,7 @@ class AsyncService(Handle[S]):
             await asyncio.sleep(OPENING_POLL_SECONDS)
         while True:
             try:
-                if call.signature.is_command:
-                    result = await client.append_async(
-                        call.body, retry=call.unknown, timeout=call.seconds_left
-                    )
-                else:
-                    result = await client.read_async(call.body, timeout=call.seconds_left)
+                result = await client._calls.future(call.next_try(client, self._authority))
             except Error as error:
                 await asyncio.sleep(call.pause_after(error))
             else:

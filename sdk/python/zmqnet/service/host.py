@@ -154,8 +154,8 @@ class Host:
         if _threads.role() is _threads.CALLBACK:
             raise Error("a command or a query cannot close its own service", lib.EDEADLK)
         self.notice_fork()
-        for service in self.services:
-            service.is_closing = True
+        if running := self.running:  # the host's thread may be busy for seconds
+            running.begin_stop()
         self.is_closed = True
         self._closing.put(None)
         if self._thread:

@@ -16,13 +16,8 @@ REVISION = b"r"  # a hash of the schema, so that a call notices a change without
 FIELD = b"f"
 TABLE = b"t"
 INDEX = b"i"
-OUTCOME = b"k"  # by idempotency key
-OUTCOME_BY_TIME = b"e"
-OUTCOME_BYTES = b"b"
-WORK = b"w"  # a timer or a task, by its id
-QUEUE = b"q"
-LAST_SERIAL = b"n"
 PART = b"p"  # of a long line, during an import
+# The service core (src/service/core/store.h) owns the keys that begin with b, e, k, n, q and w.
 
 # The first byte of an ascending part that is a time. src/records/key_part.h describes the parts.
 INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])
@@ -40,6 +35,14 @@ ORDERS: dict[str, typing.Callable[[str], object]] = {
         for kind in ("bytes", "decimal", "date-time", "time", "duration")
     },
 }
+
+
+def to_us(time: datetime.datetime) -> int:
+    return (time - EPOCH) // MICROSECOND
+
+
+def time_of(time_us: int) -> datetime.datetime:
+    return EPOCH + time_us * MICROSECOND
 
 
 def table_prefix(stored_name: str) -> bytes:

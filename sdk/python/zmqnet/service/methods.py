@@ -20,6 +20,10 @@ import uuid
 
 from typing_extensions import Concatenate, ParamSpec, Self
 
+from .. import _native as lib
+from .cron import Cron
+from .values import HALF_PAIR, is_unicode
+
 S = typing.TypeVar("S")
 P = ParamSpec("P")
 R = typing.TypeVar("R")
@@ -29,7 +33,10 @@ INTERVAL_MIN = datetime.timedelta(milliseconds=10)
 INTERVAL_MAX = datetime.timedelta(days=3660)
 TASK_TIMEOUT_MAX = datetime.timedelta(days=1)
 CONCURRENCY_MAX = 1000
-ATTEMPTS_MAX = 1000
+ATTEMPTS_MAX = lib.WORK_ATTEMPTS_MAX
+RATE_MIN, RATE_MAX = 1 / (24 * 3600), 1e6  # per second
+KEY_MAX = 255  # characters
+TIMESTAMP_MIN = 1.5e9  # as a delay, this would be 47 years
 
 Duration = typing.Union[datetime.timedelta, float]  # a number is in seconds
 
@@ -41,6 +48,15 @@ def duration_us(duration: Duration, what: str) -> int:
     if type(duration) not in (int, float) or not math.isfinite(duration):
         raise TypeError(f"{what} must be a timedelta or a number of seconds, not {duration!r:.60}")
     return math.ceil(round(duration * 1_000_000, 3))
+
+
+def check_key(key: str) -> str:
+    """For an idempotency key, or the key of a timer."""
+    if not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
+        raise ValueError(f"`key` must be a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
+    if not is_unicode(key):
+        raise ValueError(f"`key` {HALF_PAIR}: {key!r:.60}")
+    return key
 
 
 class Code(typing.NamedTuple):
@@ -80,14 +96,28 @@ class Method(typing.Generic[S, P, R]):
 class CommandMethod(Method[S, P, R]):
     """A method that is marked with @command or @periodic."""
 
-    interval_us = 0  #: of a periodic command
+    is_internal = False  #: Only the service's own timers and tasks may call it.
+    interval_us = 0  #: Of a periodic command that has an interval.
+    cron: Cron | None = None  #: Of a periodic command that has a cron expression.
 
 
 class QueryMethod(Method[S, P, R]):
     """A method that is marked with @query."""
 
 
+@typing.overload
 def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
+    ...
+
+
+@typing.overload
+def command(
+    *, internal: bool
+) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
+    ...
+
+
+def command(function: typing.Any = None, *, internal: bool = False) -> typing.Any:
     """Marks a method that changes the state. Its parameters and its result need types.
 
     The leader runs the commands one at a time, each as a transaction. If a command raises an
@@ -97,8 +127,23 @@ def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S,
 
     A command may use clocks and random numbers. It may run again after a failover, but it commits
     at most once. So it must not have other effects, such as sending an e-mail. Use a @task for
-    those."""
-    return CommandMethod(function)
+    those.
+
+    With `@command(internal=True)`, only the service's own timers and tasks can call the command.
+    Any other caller gets Refused with the code 403."""
+    if function is None:
+        return lambda function: command_of(function, internal)
+    return command_of(function, internal)
+
+
+def command_of(
+    function: typing.Callable[Concatenate[S, P], R], is_internal: bool
+) -> CommandMethod[S, P, R]:
+    if type(is_internal) is not bool:
+        raise TypeError(f"`internal` must be True or False, not {is_internal!r}")
+    method = CommandMethod(function)
+    method.is_internal = is_internal
+    return method
 
 
 def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]:
@@ -108,25 +153,71 @@ def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, 
 
 
 def periodic(
-    interval: Duration,
+    schedule: Duration | str, /, *, timezone: str | None = None, internal: bool = True
 ) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
-    """`@periodic(timedelta(hours=1))` marks a command that also runs by itself, as a timer that is
-    set again each time. All of its parameters need defaults.
+    """Marks a command that runs by itself. All of its parameters need defaults.
 
-    interval  a timedelta or a number of seconds, from 10 ms to 10 years.
+        @zmqnet.periodic(timedelta(hours=1))
+        @zmqnet.periodic("0 3 * * *", timezone="Europe/Berlin")
 
-    The first run is one interval after the deploy. Restarts and later deploys keep the schedule.
-    After an outage the command runs once, however many intervals have passed."""
-    interval_us = duration_us(interval, "the interval of @zmqnet.periodic(...)")
-    if not INTERVAL_MIN.total_seconds() <= interval_us / 1e6 <= INTERVAL_MAX.total_seconds():
-        raise ValueError(f"an interval must be from 10 ms to 10 years, not {interval}")
+    schedule  An interval from 10 ms to 10 years, as a timedelta or in seconds. The first run is one
+              interval after the deploy. Or a cron expression with five fields.
+    timezone  The IANA time zone of a cron expression. The default is UTC. A daily command runs
+              exactly once on the days on which the clocks change.
+    internal  If False, clients can call the command too.
+
+    Restarts and later deploys keep the schedule. A failed run is retried until the next run is due,
+    and never ends the schedule. After an outage the command runs once, however many runs it has
+    missed."""
+    interval_us, cron = 0, None
+    if isinstance(schedule, str):
+        cron = Cron(schedule, "UTC" if timezone is None else timezone)
+    elif timezone is not None:
+        raise TypeError("`timezone` needs a cron expression, because an interval has no time of day")
+    else:
+        interval_us = duration_us(schedule, "the interval of @zmqnet.periodic(...)")
+        if not INTERVAL_MIN.total_seconds() <= interval_us / 1e6 <= INTERVAL_MAX.total_seconds():
+            raise ValueError(f"an interval must be from 10 ms to 10 years, not {schedule}")
 
     def mark(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
-        method = CommandMethod(function)
-        method.interval_us = interval_us
+        method = command_of(function, internal)
+        method.interval_us, method.cron = interval_us, cron
         return method
 
     return mark
+
+
+class Retry(Exception):
+    """A task raises this to fail, and to name the time of its next attempt.
+
+        raise zmqnet.Retry(int(response.headers["Retry-After"]), "the provider is busy")
+
+    after  A delay, as a timedelta or in seconds. Or a datetime with a time zone.
+
+    The attempt counts towards the task's `attempts`."""
+
+    def __init__(self, after: datetime.datetime | Duration, text: str = "") -> None:
+        super().__init__(text or f"it has asked for a retry after {after}")
+        self.after = after
+        self._times_us = times_us(after, "the delay of a retry")
+
+
+class PermanentFailure(Exception):
+    """A task raises this if no retry can succeed. The task is suspended at once, and stays until an
+    operator retries or discards it."""
+
+
+def times_us(when: datetime.datetime | Duration, what: str) -> tuple[int, int]:
+    """Returns a delay and an absolute time, as the core takes them. The other one is 0."""
+    if isinstance(when, (int, float)) and when >= TIMESTAMP_MIN:
+        raise ValueError(
+            f"{when} looks like a timestamp, but a number is a delay in seconds. Pass a datetime"
+        )
+    if not isinstance(when, datetime.datetime):
+        return min(max(duration_us(when, what), 0), 1 << 62), 0
+    if when.utcoffset() is None:
+        raise ValueError(f"the time {when} needs a time zone, such as tzinfo=timezone.utc")
+    return 0, max((when - EPOCH) // datetime.timedelta(microseconds=1), 1)
 
 
 class Task:
@@ -141,8 +232,9 @@ class Task:
         self._caller = caller
 
     def call(self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Calls a command or a query of the task's own service, as Service.call() does. Another
-        attempt makes the call again, so the command must tolerate a repeat."""
+        """Calls a command or a query of the task's own service, as Service.call() does. The command
+        may be internal. Another attempt makes the call again, so the command must tolerate a
+        repeat."""
         return typing.cast(R, self._caller.call(method, *args, **kwargs))
 
     async def call_async(
@@ -162,6 +254,7 @@ class TaskFunction(typing.Generic[P]):
     timeout: float
     concurrency: int
     attempts: int
+    rate: float | None
 
     def __repr__(self) -> str:
         return self.function.__qualname__
@@ -173,7 +266,11 @@ class TaskFunction(typing.Generic[P]):
 
 
 def task(
-    timeout: Duration = 60, *, concurrency: int = 10, attempts: int = 5
+    timeout: Duration = 60,
+    *,
+    concurrency: int = 10,
+    attempts: int = lib.WORK_ATTEMPTS,
+    rate: float | None = None,
 ) -> typing.Callable[[typing.Callable[Concatenate[Task, P], object]], TaskFunction[P]]:
     """Marks a function in a service's class as a task. A task may have side effects, and may be
     async.
@@ -186,10 +283,16 @@ def task(
     process. It receives a Task instead of `self`, because it runs outside of any transaction.
 
     timeout      The time limit of each attempt, as a timedelta or in seconds, up to one day. An
-                 attempt that takes longer is interrupted, and counts as failed.
+                 attempt that takes longer is interrupted, and counts as failed. It keeps its slot
+                 until it has really ended.
     concurrency  How many attempts of this function the leader runs at a time, from 1 to 1,000.
     attempts     The number of failures after which the task is suspended, from 1 to 1,000. The
-                 pause after a failure starts at one second, and doubles up to one hour."""
+                 pause after a failure starts at one second, and doubles up to one hour, with
+                 jitter. The default of 110 lasts for about three days.
+    rate         How many attempts of this function may start per second. By default there is no
+                 limit.
+
+    The function can raise Retry or PermanentFailure to choose what follows its failure."""
     if callable(timeout) or hasattr(timeout, "__func__"):
         raise TypeError("write @zmqnet.task(), with parentheses")
     seconds = duration_us(timeout, "`timeout`") / 1e6
@@ -199,13 +302,15 @@ def task(
     for name, value, maximum in limits:
         if type(value) is not int or not 1 <= value <= maximum:
             raise ValueError(f"`{name}` must be an integer from 1 to {maximum}, not {value!r}")
+    if rate is not None and not (type(rate) in (int, float) and RATE_MIN <= rate <= RATE_MAX):
+        raise ValueError(f"`rate` must be from one a day to a million per second, not {rate!r}")
 
     def mark(given: typing.Callable[Concatenate[Task, P], object]) -> TaskFunction[P]:
         function = given.__func__ if isinstance(given, staticmethod) else given
         is_generator = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
         if not isinstance(function, types.FunctionType) or is_generator:
             raise TypeError(f"a task must be a plain or an async function, not {function!r}")
-        return TaskFunction(function, seconds, concurrency, attempts)
+        return TaskFunction(function, seconds, concurrency, attempts, rate)
 
     return mark
 

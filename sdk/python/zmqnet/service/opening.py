@@ -169,9 +169,10 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     settings.waits = options["wait"] or is_dedicated
     settings.is_candidate &= is_dedicated or not process.is_in_pool()
     host = Host(hosted, settings)
+    of_calls = None, options["timeout"], options["ready_timeout"]
     for service in hosted:
-        service.caller = Service(host, service, None, options["timeout"], options["ready_timeout"])
-    opened = Services({service.definition.cls: service.caller for service in hosted})
+        service.caller = Service(host, service, *of_calls, lib.AUTHORITY_TASK)
+    opened = Services({one.definition.cls: Service(host, one, *of_calls) for one in hosted})
     host.open()
     if not (process.is_unborn() or process.is_uwsgi_master() or process.running_loop()):
         opened.__enter__()
@@ -250,7 +251,7 @@ class Unopened:
 
     using = while_leading = close = _ignore
     call = watch = health = __enter__ = __exit__ = __aenter__ = __aexit__ = __await__ = _refuse
-    aio, client = property(_ignore), property(_refuse)
+    aio, client, operator = property(_ignore), property(_refuse), property(_refuse)
 
 
 # ---- settings ----

@@ -9,7 +9,6 @@ import contextlib
 import contextvars
 import dataclasses
 import logging
-import math
 import pathlib
 import queue
 import time
@@ -25,15 +24,14 @@ from .._threads import Mailbox, locked
 from ..log import BackupSchedule, Log
 from ..node import Client
 from ..replica import Replica
-from ..results import Error, NeverSent, Refused
+from ..results import Error, NeverSent, Refused, check
 from ..status import LogEvent
-from . import deploy, metrics
+from . import deploy
 from .deadline import Watchdog
 from .catalog import parse_schema
 from .definition import Definition
 from .executor import ABORTED, FAILED, SCHEMA_QUERY, Executor, Reply
 from .methods import Stamp
-from .scheduler import Scheduler
 from .schema import Misfit
 from .tasks import Runner
 from .values import Json
@@ -44,10 +42,8 @@ STEP_SECONDS = lib.TIMEOUT_MAX_MS / 1000  # which limits a migration
 # The timeout of the replica's own calls. It is short, so that the host soon notices a close().
 ASK_SECONDS = 1.0
 REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replica is joining
-METRICS_SECONDS = 1.0
 RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the local replica
 RESTART_POLL_SECONDS = 0.05
-BACKLOG_QUERY = b'{"admin":"backlog"}'
 STARTING = "the service is starting"
 STATELESS_ROLES = ("witness", "none")
 
@@ -100,7 +96,6 @@ class Hosted:
     records_bytes_max: int
     run_timeout: float
     is_paused: bool
-    is_closing: bool = False  # any thread may read it
     client: Client = dataclasses.field(init=False)
     caller: object = None  # the Service through which its tasks make calls
     # Of while_leading(). Each starts a job, and returns at once.
@@ -152,9 +147,12 @@ class ServiceLog(Log):
     _state: Executor
     _check_state = staticmethod(lambda state: None)
     fatal_event: LogEvent | None = None
+    driver: lib.Driver
+    is_paused: bool
 
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         super()._open(handle, self._hear)
+        check(*self.driver.attach(self._raft, self.is_paused))
 
     def _hear(self, event: LogEvent) -> None:
         if event.fatal:
@@ -164,6 +162,7 @@ class ServiceLog(Log):
         return {
             "execute": self._execute,
             "query": self._query,
+            "next_time": self._state.definition.next_time_us,
             "on_leadership": self._lead,
             "on_event": self._on_event,
         }
@@ -199,11 +198,9 @@ class RunningReplica:
         context: contextvars.Context,
     ) -> None:
         self._context = context
-        self._has_started_work = False
         self.is_ready = False  # it has been, and then stays so
         self.waits_for = ""  # a step of the deploy. The health report has all other reasons
         self.services: dict[str, RunningService] = {}
-        self._metrics_at = 0.0 if settings.options["http"] else math.inf
         names = [one.program for one in hosted]
         try:
             for one in hosted:
@@ -221,31 +218,32 @@ class RunningReplica:
             self.replica.start()
         except BaseException:
             for service in self.services.values():
-                service.watchdog.close()
+                service.close()
             raise
         atexit.unregister(self.replica.stop)  # close_all() does it, and keeps the lock until then
 
     def start_work(self, loop: asyncio.AbstractEventLoop | None) -> None:
         """May be repeated. `loop` is the program's event loop."""
-        if not self._has_started_work:
-            self._has_started_work = True
-            for service in self.services.values():
-                service.start_scheduler(self._context, loop)
+        for service in self.services.values():
+            service.start_work(self._context, loop)
+
+    def begin_stop(self) -> None:
+        """Any thread may call it."""
+        for service in self.services.values():
+            service.log.driver.begin_stop()
 
     def stop(self) -> None:
         """The replica serves until the tasks have ended, because they may make calls."""
         services = self.services.values()
-        schedulers = [service.scheduler for service in services if service.scheduler]
-        for scheduler in schedulers:
-            scheduler.begin_stop()
+        self.begin_stop()
         for service in services:
             if leadership := service.leadership:
                 leadership._end()
-        for scheduler in schedulers:
-            scheduler.await_stop()
+        for service in services:
+            service.stop_work()
         self.replica.stop()
         for service in services:
-            service.watchdog.close()
+            service.close()
 
     def schemas(self) -> dict[str, Json]:
         return {name: service.schema for name, service in self.services.items() if service.schema}
@@ -256,10 +254,6 @@ class RunningReplica:
         has_progressed = any([service.tend() for service in self.services.values()])
         if not self.is_ready:
             self._check_readiness()
-        if time.monotonic() > self._metrics_at:
-            samples = [sample for service in self.services.values() for sample in service.samples()]
-            self.replica.set_metrics(metrics.render(samples))
-            self._metrics_at = time.monotonic() + METRICS_SECONDS
         return has_progressed
 
     def _check_readiness(self) -> None:
@@ -302,7 +296,8 @@ class RunningService:
         self.is_ready = False  # it has been, and then stays so
         self.waits_for = ""  # a step of the deploy. The health report has all other reasons
         self.schema: Json = None  # as last read
-        self.scheduler: Scheduler | None = None
+        self._has_started_work = False
+        self._runner: Runner | None = None
         self._hosted = hosted
         self._name = hosted.program
         self._release = release
@@ -310,12 +305,12 @@ class RunningService:
         self._is_member = False  # it keeps the state. A replica that joins does so only later
         self._reviewed: tuple[bytes | None, float] = (None, 0.0)  # the revision, and the time
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
-        self._backlog: list[Json] = []  # as last read
-        self.watchdog = Watchdog(hosted.run_timeout)
+        driver = lib.Driver(hosted.definition.declarations)
+        self._watchdog = Watchdog(hosted.run_timeout)
         try:
-            self._executor = Executor(hosted.definition, context, self.watchdog)
+            self._executor = Executor(hosted.definition, context, self._watchdog)
         except BaseException:
-            self.watchdog.close()
+            self._watchdog.close()
             raise
         self.log = ServiceLog(
             typing.cast(typing.Any, self._executor),
@@ -329,6 +324,11 @@ class RunningService:
             on_leadership=self._on_leadership,
         )
         self.log._options["records_bytes_max"] = hosted.records_bytes_max
+        self.log.driver, self.log.is_paused = driver, hosted.is_paused
+
+    def close(self) -> None:
+        self._watchdog.close()
+        self._executor.close()
 
     def tend(self) -> bool:
         """As RunningReplica.tend()."""
@@ -343,13 +343,6 @@ class RunningService:
             self._started = (leadership, len(jobs))
         return has_progressed
 
-    def samples(self) -> typing.Iterator[metrics.Sample]:
-        with contextlib.suppress(Error):
-            if self._is_member and self.replica.log_status(self._name).leader:
-                self._backlog = self._read(BACKLOG_QUERY)
-        counters = self._executor.counters
-        return metrics.samples_of(self._name, counters, self._backlog, self._hosted.is_paused)
-
     def _read(self, query: bytes, parse: typing.Callable[[bytes], Json] = from_json) -> Json:
         return parse(self.replica.read(query, log=self._name, timeout=ASK_SECONDS).reply)
 
@@ -357,44 +350,35 @@ class RunningService:
         ended, self.leadership = self.leadership, Leadership(term) if term else None
         if ended:
             ended._end()
-        self._executor.on_due(0)
 
-    # ---- what the scheduler needs ----
-
-    def start_scheduler(
+    def start_work(
         self, context: contextvars.Context, loop: asyncio.AbstractEventLoop | None
     ) -> None:
-        hosted, executor = self._hosted, self._executor
+        """Does nothing until this release has taken effect, and afterwards only once."""
+        hosted, driver = self._hosted, self.log.driver
+        if self._has_started_work or not self.is_ready:
+            return
         if hosted.is_paused:
             logger.warning("%s: timers and tasks are paused in this process", self._name)
-            return
-        runner = Runner(hosted.definition, hosted.caller, context, loop, executor.counters)
-        self.scheduler = Scheduler(self, executor, runner)
+        elif hosted.definition.tasks:
+            self._runner = Runner(driver, hosted.definition, hosted.caller, context, loop)
+        driver.start_work()
+        self._has_started_work = True
 
-    def is_leading(self) -> bool:
-        return self.is_ready and self.leadership is not None
+    def stop_work(self) -> None:
+        """Waits for the drain, and interrupts the attempts that remain."""
+        self.log.driver.await_stop()
+        self.log.driver.detach()
+        if self._runner:
+            self._runner.thread.join()
 
-    def is_closing(self) -> bool:
-        return self._hosted.is_closing
-
-    def append_steps(self, steps: list[Json], seconds: float) -> list[Reply]:
-        entries = [self._executor.entry_of(step) for step in steps]
-        calls = [self.replica._append(entry, self._name, None, None, seconds) for entry in entries]
-        replies = []
-        for result, error in self.replica._calls.wait_for_all(calls):
-            code = error.code if isinstance(error, Refused) else getattr(error, "status", 0)
-            replies.append(
-                (code or lib.EUNKNOWN, str(error).encode()) if error else (0, result.reply)
-            )
-        return replies
+    # ---- the steps of a deploy ----
 
     def send_step(self, step: Json) -> None:
         if not (leader := self.replica.log_status(self._name).leader):
             raise Error("there is no leader", lib.ENOLEADER)
         message = to_json({**step, "service": self._name})
         self.replica.ask(leader, message, channel=STEPS_CHANNEL, timeout=ASK_SECONDS)
-
-    # ---- the steps of a deploy ----
 
     def _take_step(self) -> bool:
         try:
@@ -441,7 +425,6 @@ class RunningService:
             logger.info(text, self._name, schema["version"] + 1, ", ".join(plan.lagging))
         if not self.is_ready and not plan.waits_for:
             self.is_ready = True
-            self._executor.on_due(0)
 
     def _report_problem(self) -> None:
         """A log has room for one problem of its program, so this chooses the most important one."""

@@ -105,14 +105,14 @@ class Rows:
         try:
             return self.txn.decode(self.type.key, row.key_text)
         except Mismatch as mismatch:
-            raise mismatch.at(f"a stored key of {self.type.name}")
+            raise mismatch.at_stored(f"a stored key of {self.type.name}")
 
     def value_of(self, row: Row) -> typing.Any:
         if row.value is UNREAD:
             try:
                 row.value = self.txn.decode(self.type.row, row.stored or b"")
             except Mismatch as mismatch:
-                raise mismatch.at(f"the stored {self.name_of(row)}")
+                raise mismatch.at_stored(f"the stored {self.name_of(row)}")
             if self._dirty:
                 self._polled[row.key] = self._indexed_values(row)
         elif self._dirty:

@@ -93,7 +93,6 @@ class Call(Transaction):
     ) -> None:
         super().__init__(store, catalog, stamp is not None)
         self.stamp = stamp
-        self.first_due_us: int | None = None  # of the timers and tasks that it has added
         self.classes = classes
         self.definition = classes.definition
         self.state: typing.Any = object.__new__(classes.writable if stamp else classes.read_only)
@@ -122,7 +121,7 @@ class Call(Transaction):
         try:
             value = self.decode(field.codec, text)
         except Mismatch as mismatch:
-            raise mismatch.at(f"the stored {field.name}")
+            raise mismatch.at_stored(f"the stored {field.name}")
         self._loaded[field.name] = (text, value)
         return value
 

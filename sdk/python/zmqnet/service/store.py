@@ -6,41 +6,42 @@ from __future__ import annotations
 import bisect
 import typing
 
+from pydantic_core import from_json, to_json
+
+from .. import _native as lib
+from ..results import Refused
+from .values import Json
+
 Records = typing.Iterator[tuple[bytes, bytes]]
 
 CHUNK_MAX = 2000
 
 
-class Store(typing.Protocol):
-    """The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`.
+# The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`. A caller may put
+# and delete records between two steps of a scan. A write that the library refuses raises
+# WriteFailed, and the library explains the reason to the service's caller by itself.
+Store = lib.Txn
 
-    The store of a replicated log is a Txn of the extension. There, a write that the library refuses
-    raises WriteFailed, and the library explains the reason to the caller by itself."""
 
-    def get(self, key: bytes) -> bytes | None:
-        ...
+def request(store: Store, body: Json) -> Json:
+    """Makes a request of src/service/core/requests.h. Raises Refused."""
+    code, reply = store.request(to_json(body))
+    if code:
+        raise Refused(code, reply.decode())
+    return from_json(reply)
 
-    def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
-        """The caller may put and delete records between two steps."""
 
-    def count(self, low: bytes, high: bytes) -> int:
-        ...
+def pages(ask: typing.Callable[[Json], Json], body: Json) -> typing.Iterator[Json]:
+    yield (page := ask(body))
+    while page["after"]:
+        yield (page := ask({**body, "after": page["after"]}))
 
-    def put(self, key: bytes, value: bytes) -> None:
-        ...
 
-    def delete(self, key: bytes) -> None:
-        ...
-
-    def savepoint(self) -> int:
-        """Call it before the first write."""
-
-    def refuse_but_commit(self, savepoint: int) -> None:
-        """Takes back all writes so far. Later writes commit even though the call is refused."""
-
-    def fail(self) -> None:
-        """Takes back the writes that refuse_but_commit() would commit. To the library, a failure is
-        a refusal too, and a deadline may have interrupted those writes."""
+def stored_items(store: Store) -> list[Json]:
+    """All timers and tasks as the core describes them, the earliest first."""
+    listed = pages(lambda body: request(store, body), {"admin": "list", "state": "any"})
+    items = [item for page in listed for item in page["items"]]
+    return sorted(items, key=lambda item: (item["due_us"], item["serial"]))
 
 
 class SortedKeys:
@@ -62,16 +63,6 @@ class SortedKeys:
             self._chunks[chunk : chunk + 1] = keys[:half], keys[half:]
             self._lows.insert(chunk + 1, keys[half])
 
-    def remove(self, key: bytes) -> None:
-        chunk, position = self._find(key)
-        del self._chunks[chunk][position]
-        if chunk and not self._chunks[chunk]:
-            del self._chunks[chunk], self._lows[chunk]
-
-    def count(self, low: bytes, high: bytes) -> int:
-        (first, start), (last, end) = self._find(low), self._find(max(low, high))
-        return sum(map(len, self._chunks[first:last])) - start + end
-
     def first_from(self, low: bytes) -> bytes | None:
         chunk, position = self._find(low)
         if position < len(self._chunks[chunk]):
@@ -83,61 +74,3 @@ class SortedKeys:
         if position:
             return self._chunks[chunk][position - 1]
         return self._chunks[chunk - 1][-1] if chunk and self._chunks[chunk - 1] else None
-
-
-class MemoryStore:
-    """The store of a sandbox or a tool. A transaction lasts from one call of end() to the next."""
-
-    def __init__(self) -> None:
-        self._values: dict[bytes, bytes] = {}
-        self._keys = SortedKeys()
-        self._undo: dict[bytes, bytes | None] = {}
-        self._commits_refusal = False
-
-    def end(self, has_succeeded: bool) -> None:
-        if not has_succeeded and not self._commits_refusal:
-            self._roll_back()
-        self._undo = {}
-        self._commits_refusal = False
-
-    def get(self, key: bytes) -> bytes | None:
-        return self._values.get(key)
-
-    def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
-        while True:
-            key = self._keys.last_below(high) if reverse else self._keys.first_from(low)
-            if key is None or not low <= key < high:
-                return
-            low, high = (low, key) if reverse else (key + b"\0", high)
-            yield key, self._values[key]
-
-    def count(self, low: bytes, high: bytes) -> int:
-        return self._keys.count(low, high)
-
-    def put(self, key: bytes, value: bytes) -> None:
-        self._undo.setdefault(key, self._values.get(key))
-        if key not in self._values:
-            self._keys.add(key)
-        self._values[key] = value
-
-    def delete(self, key: bytes) -> None:
-        if key in self._values:
-            self._undo.setdefault(key, self._values.pop(key))
-            self._keys.remove(key)
-
-    def savepoint(self) -> int:
-        return 0
-
-    def refuse_but_commit(self, savepoint: int) -> None:
-        self._roll_back()
-        self._commits_refusal = True
-
-    def fail(self) -> None:
-        self._commits_refusal = False
-
-    def _roll_back(self) -> None:
-        for key, value in list(self._undo.items()):
-            if value is None:
-                self.delete(key)
-            else:
-                self.put(key, value)

@@ -1,55 +1,74 @@
 # SPDX-License-Identifier: MIT
-"""Runs the attempts of tasks, outside of any transaction. Each attempt has a thread. For an async
-function, that thread only waits for an event loop."""
+"""Runs the attempts of tasks as the core orders it, outside of any transaction. Each attempt has a
+thread of a pool. For an async function, that thread only waits for an event loop."""
 
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
 import contextvars
 import inspect
-import math
 import queue
-import time
 import typing
 
 from pydantic_core import from_json
 
+from .. import _native as lib
 from .._answers import logger
 from .._calls import Outcome, schedule
 from .._threads import Mailbox, Thread, locked, sleep
-from ..results import Refused
-from . import work
-from .deadline import Detached
+from .deadline import Interruptible, Pool
 from .definition import Definition, TaskSignature
-from .executor import NOT_YET, decode_args, text_of
-from .methods import Task
-from .metrics import Counters
+from .executor import decode_stored_args, text_of
+from .methods import PermanentFailure, Retry, Task
 from .transaction import NotYet
-from .values import Json
 
 Loop = asyncio.AbstractEventLoop
 
-ABANDONED_MAX = 100  # threads of one function that are still blocked after their timeout
 LOOP_SECONDS = 1.0  # for an event loop to answer, or to shut down
+LOOP_ENDED = "the program's event loop ended during the task, which will run again"
 
 
-def invoke(signature: TaskSignature, claim: Json, caller: object) -> object:
-    """Calls the function of a task. Raises NotYet if the task has arguments of a later release."""
-    try:
-        args = decode_args(signature, from_json(claim["call"]))
-    except Refused as refused:
-        raise NotYet(refused.text) if refused.code == NOT_YET else refused from None
-    return signature.function(Task(claim["id"], claim["attempt"], caller), **args)
+class Order(typing.NamedTuple):
+    """A struct zn_order."""
+
+    kind: int
+    number: int
+    function: int
+    attempt: int
+    id: str
+    body: bytes
+
+    def signature_in(self, definition: Definition) -> TaskSignature:
+        return typing.cast(TaskSignature, definition.functions[self.function])
 
 
-def task_outcome(claim: Json, error: BaseException | None) -> Json:
+class Abandoned(Exception):
+    """The attempt has ended for a reason that is not the task's."""
+
+
+def invoke(definition: Definition, order: Order, caller: object) -> object:
+    """Calls the function of a task. Raises NotYet if the task has arguments of another release."""
+    signature = order.signature_in(definition)
+    args = decode_stored_args(signature, from_json(order.body))
+    return signature.function(Task(order.id, order.attempt, caller), **args)
+
+
+def report_of(error: BaseException | None) -> tuple[int, bytes, int, int]:
+    """The outcome of an attempt, as the core takes it."""
     if error is None:
-        return work.outcome_of(claim, work.DONE)
+        return lib.ATTEMPT_DONE, b"", 0, 0
+    if isinstance(error, Abandoned):
+        return lib.ATTEMPT_CANCELLED, b"", 0, 0
     if isinstance(error, NotYet):
-        return work.outcome_of(claim, work.POSTPONED, str(error))
-    return work.outcome_of(claim, work.FAILED, text_of(error))
+        return lib.ATTEMPT_POSTPONED, str(error).encode(errors="replace"), 0, 0
+    text = text_of(error).removeprefix(f"{Retry.__module__}.").encode(errors="replace")
+    if isinstance(error, PermanentFailure):
+        return lib.ATTEMPT_FAILED_FOR_GOOD, text, 0, 0
+    if isinstance(error, Retry):
+        delay_us, time_us = getattr(error, "_times_us", (0, 0))
+        return lib.ATTEMPT_FAILED, text, max(delay_us, 1), time_us
+    return lib.ATTEMPT_FAILED, text, 0, 0
 
 
 async def outcome_of_awaiting(awaitable: typing.Awaitable[object]) -> Outcome:
@@ -99,113 +118,130 @@ class Loops:
             schedule(loop, loop.stop)
 
 
-class Attempt:
-    thread: Detached
-
-    def __init__(self, claim: Json, signature: TaskSignature) -> None:
-        self.claim = claim
-        self.signature = signature
-        self.started_at = time.monotonic()
-        self.deadline = self.started_at + signature.timeout
-        self._cancel: typing.Callable[[], object] = lambda: None
-
-    def run(self, caller: object, loops: Loops) -> None:
-        result = invoke(self.signature, self.claim, caller)
-        if not inspect.isawaitable(result):
-            return
-        loop = loops.choose(min(LOOP_SECONDS, self.signature.timeout / 2))
-        future = asyncio.run_coroutine_threadsafe(outcome_of_awaiting(result), loop)
-        ended = Mailbox()
-        self._cancel = future.cancel
-        future.add_done_callback(ended.put)
-        if ended.get().cancelled():  # which asyncio.run() does just before it closes its loop
-            sleep(LOOP_SECONDS)
-            if not loop.is_running():
-                raise NotYet("the program's event loop ended during the task, which will run again")
-        if error := future.result()[1]:
-            raise error
-
-    def interrupt(self) -> BaseException:
-        trace = self.thread.interrupt().__traceback__
-        self._cancel()
-        text = f"it did not finish within its timeout of {self.signature.timeout:g} s"
-        return TimeoutError(text).with_traceback(trace)
-
-
-class Runner:
-    """Belongs to the scheduler's thread. `caller` is the Service through which tasks make calls."""
+class Attempt(Interruptible):
+    """It ends only when its function or its coroutine has really ended, because until then it keeps
+    its slot."""
 
     def __init__(
         self,
         definition: Definition,
+        order: Order,
+        caller: object,
+        context: contextvars.Context,
+        loops: Loops,
+    ) -> None:
+        super().__init__(lambda: context.run(invoke, definition, order, caller))
+        self.order = order
+        self.signature = order.signature_in(definition)
+        self.report = report_of(Abandoned())
+        self._service = definition.name
+        self._context = context
+        self._loops = loops
+        self._cancel: typing.Callable[[], object] = lambda: None
+
+    def run(self) -> None:
+        try:
+            super().run()
+            result, error = typing.cast(Outcome, self.outcome)
+            if inspect.isawaitable(result):
+                error = self._await(result)
+            self.report = report_of(error)
+            if error is not None and not self.is_interrupted:
+                self.log(error)
+        except BaseException as error:  # a lack of memory, or an exception that cannot be printed
+            self.report = lib.ATTEMPT_FAILED, type(error).__name__.encode(), 0, 0
+
+    def log(self, error: BaseException) -> None:
+        details = self._service, self.order.attempt, self.signature.name, self.order.id
+        text = "%s: attempt %d of the task %s (%s) has failed"
+        if isinstance(error, Retry):  # which is no bug, so a traceback would not help
+            logger.warning(f"{text}: %s", *details, error)
+        elif not isinstance(error, (NotYet, Abandoned)):
+            logger.error(text, *details, exc_info=error)
+
+    def stop(self) -> BaseException:
+        """Returns an exception that shows where the function was."""
+        trace = self.interrupt().__traceback__
+        self._cancel()
+        text = f"it did not finish within its timeout of {self.signature.timeout:g} s"
+        return TimeoutError(text).with_traceback(trace)
+
+    def _await(self, awaitable: typing.Awaitable[object]) -> BaseException | None:
+        loop, ended = self._loops.choose(min(LOOP_SECONDS, self.signature.timeout / 2)), Mailbox()
+        started: list[asyncio.Task[Outcome]] = []
+
+        def start() -> None:
+            started.append(self._context.run(loop.create_task, outcome_of_awaiting(awaitable)))
+            started[0].add_done_callback(ended.put)
+            self._cancel = lambda: schedule(loop, started[0].cancel)
+            if self.is_interrupted:
+                self._cancel()
+
+        schedule(loop, start)
+        while not (started and started[0].done()):
+            if not loop.is_running():
+                return Abandoned(LOOP_ENDED)
+            with contextlib.suppress(queue.Empty):
+                ended.get(LOOP_SECONDS)
+        if not started[0].cancelled():
+            return started[0].exception() or started[0].result()[1]
+        if not self.is_interrupted:  # asyncio.run() cancels all tasks just before its loop ends
+            sleep(LOOP_SECONDS)
+        return asyncio.CancelledError() if loop.is_running() else Abandoned(LOOP_ENDED)
+
+
+class Runner:
+    """Follows the orders of the driver, in a thread that ends when the driver is detached. `caller`
+    is the Service through which tasks make calls."""
+
+    def __init__(
+        self,
+        driver: lib.Driver,
+        definition: Definition,
         caller: object,
         context: contextvars.Context,
         loop: Loop | None,
-        counters: Counters,
     ) -> None:
-        self.on_end: typing.Callable[[], object] = lambda: None  # runs in the attempt's thread
+        self._driver = driver
         self._definition = definition
         self._caller = caller
         self._context = context
         self._loops = Loops(loop)
-        self._counters = counters
-        self._running: list[Attempt] = []
-        self._abandoned: list[Attempt] = []
+        self._pool = Pool(may_wait=True)
+        self._attempts: dict[int, Attempt] = {}  # by number
+        self.thread = Thread(self._run, may_wait=True)
 
-    def claims(self) -> list[Json]:
-        return [attempt.claim for attempt in self._running]
-
-    def next_deadline(self) -> float:
-        return min((attempt.deadline for attempt in self._running), default=math.inf)
-
-    def slots(self) -> dict[str, int]:
-        """How many attempts of each function may start now. An abandoned attempt takes no slot,
-        because one task that hangs for ever would otherwise stop all tasks of its function."""
-        self._abandoned = [attempt for attempt in self._abandoned if not attempt.thread.outcome]
-        running = collections.Counter(attempt.signature for attempt in self._running)
-        abandoned = collections.Counter(attempt.signature for attempt in self._abandoned)
-        return {
-            name: task.concurrency - running[task] if abandoned[task] < ABANDONED_MAX else 0
-            for name, task in self._definition.tasks.items()
-        }
-
-    def start(self, claim: Json) -> None:
-        attempt = Attempt(claim, self._definition.tasks[claim["name"]])
-
-        def run() -> None:
-            self._context.copy().run(attempt.run, self._caller, self._loops)
-
-        attempt.thread = Detached(run, self.on_end, may_wait=True)
-        self._running.append(attempt)
-
-    def collect(self) -> list[Json]:
-        """The outcomes of the attempts that have ended, or have reached their timeout."""
-        outcomes = []
-        for attempt in list(self._running):
-            if attempt.thread.outcome:
-                error = attempt.thread.outcome[1]
-            elif time.monotonic() >= attempt.deadline:
-                error = attempt.interrupt()
-                self._abandoned.append(attempt)
-            else:
-                continue
-            self._running.remove(attempt)
-            outcomes.append(task_outcome(attempt.claim, error))
-            if not isinstance(error, NotYet):
-                self._report(attempt, error)
-        return outcomes
-
-    def _report(self, attempt: Attempt, error: BaseException | None) -> None:
-        claim, seconds = attempt.claim, time.monotonic() - attempt.started_at
-        self._counters.add("task", claim["name"], seconds, has_failed=error is not None)
-        if error is not None:
-            details = (self._definition.name, claim["attempt"], claim["name"], claim["id"])
-            logger.error("%s: attempt %d of the task %s (%s) has failed", *details, exc_info=error)
-
-    def close(self) -> list[Json]:
-        """Returns the last outcomes, and interrupts the attempts that are still running."""
-        outcomes = self.collect()
-        while self._running:
-            self._running.pop().interrupt()
+    def _run(self) -> None:
+        while True:
+            try:
+                if not (fields := self._driver.take_order()):
+                    break
+                self._obey(Order(*fields))
+            except Exception:  # a MemoryError, for example
+                logger.exception("%s: a task is delayed", self._definition.name)
+        for attempt in list(self._attempts.values()):
+            if not attempt.is_interrupted:
+                attempt.stop()
+        self._pool.close()
         self._loops.close()
-        return outcomes
+
+    def _obey(self, order: Order) -> None:
+        if order.kind == lib.ORDER_START:
+            self._start(order)
+        elif attempt := self._attempts.get(order.number):
+            error = attempt.stop()
+            if order.kind == lib.ORDER_TIME_OUT:
+                attempt.log(error)
+
+    def _start(self, order: Order) -> None:
+        try:
+            context = self._context.copy()
+            attempt = Attempt(self._definition, order, self._caller, context, self._loops)
+            self._attempts[order.number] = attempt
+            self._pool.start(attempt, lambda: self._finish(order.number, attempt.report))
+        except Exception as error:  # the process cannot start a thread, for example
+            self._finish(order.number, report_of(error))
+
+    def _finish(self, number: int, report: tuple[int, bytes, int, int]) -> None:
+        self._attempts.pop(number, None)
+        self._driver.finish(number, *report)

@@ -6,10 +6,8 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import copy
-import dataclasses
 import datetime
 import inspect
-import math
 import typing
 
 from pydantic_core import from_json
@@ -17,33 +15,51 @@ from pydantic_core import from_json
 from .. import _native as lib
 from .._explain import too_large
 from ..results import Error, Refused
-from . import deploy, work
+from . import deploy
 from .catalog import read_schema
 from .definition import Definition
-from .executor import FAILED, Executor, Reply, capture_context, timer_outcome
+from .executor import ABORTED, FAILED, Executor, Reply, capture_context
 from .handle import Failed, body_of, signature_of
-from .idempotency import check_key
-from .layout import EPOCH, MICROSECOND
-from .methods import Duration, Method, P, R, S, Stamp, duration_us
+from .layout import time_of, to_us
+from .methods import Duration, Method, P, R, S, Stamp, check_key, duration_us
+from .operators import describe
 from .schema import Misfit
-from .store import MemoryStore
-from .tasks import invoke, task_outcome
-from .values import Json, Scope
+from .store import Store, stored_items
+from .tasks import Abandoned, Order, invoke, report_of
+from .values import Scope
 
 N = typing.TypeVar("N")
 
 START = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
 MEMBER = "sandbox"
-DISPATCHES_MAX = 10_000  # at one instant, after which advance() assumes an endless loop
+TIME_MAX_US = 2**53 - 1
 
 
-@dataclasses.dataclass
-class World:
-    """What the releases of one service share."""
+class Callbacks:
+    """Lets the core call an executor. Ctrl-C cannot pass through the core, so it is kept here."""
 
-    store: MemoryStore
-    time: datetime.datetime
-    entries_n: int = 0
+    def __init__(self, executor: Executor) -> None:
+        self._executor = executor
+        self._interruption: BaseException | None = None
+
+    def execute(self, body: bytes, store: Store, time_us: int, term: int, index: int, _: int) -> Reply:
+        try:
+            return self._executor.execute(body, store, Stamp(time_us, term, index), 0)
+        except BaseException as error:
+            self._interruption = error
+            return lib.EABORTED, b""
+
+    def query(self, body: bytes, store: Store, _version: int, _token: int) -> Reply:
+        try:
+            return self._executor.query(body, store)
+        except BaseException as error:
+            self._interruption = error
+            return lib.CANNOT_APPLY, b""
+
+    def raise_interruption(self) -> None:
+        error, self._interruption = self._interruption, None
+        if error:
+            raise error
 
 
 class Sandbox(typing.Generic[S]):
@@ -59,12 +75,14 @@ class Sandbox(typing.Generic[S]):
     def __init__(self, service: type[S], time: datetime.datetime = START) -> None:
         if time.tzinfo is None:
             raise ValueError(f"the time {time} needs a time zone, such as tzinfo=timezone.utc")
-        self._start(service, World(MemoryStore(), time.astimezone(datetime.timezone.utc)))
+        if not 0 <= to_us(time) <= TIME_MAX_US:
+            raise ValueError(f"the time {time} must be between the years 1970 and 2255")
+        self._start(service, lib.World(to_us(time)))
 
     @property
     def time(self) -> datetime.datetime:
         """The sandbox's current time, which commands see as context().time."""
-        return self._world.time
+        return time_of(self._world.time_us())
 
     def advance(self, duration: Duration = 0, *, ignore_failures: bool = False) -> None:
         """Moves the clock forward by a timedelta, or by a number of seconds. On the way it runs
@@ -74,20 +92,25 @@ class Sandbox(typing.Generic[S]):
         Raises Failed when a timer or a task fails, and leaves the clock at that time. With
         `ignore_failures`, they are retried and suspended as in production."""
         __tracebackhide__ = True
-        world = self._world
-        end_us = work.to_us(world.time) + duration_us(duration, "the duration")
-        if end_us < work.to_us(world.time):
+        delay_us = duration_us(duration, "the duration")
+        if delay_us < 0:
             raise ValueError(
                 "advance() needs a duration of at least 0, because the log's time never goes back"
             )
-        while (next_us := self._run_due(ignore_failures)) <= end_us:
-            world.time = EPOCH + int(next_us) * MICROSECOND
-        world.time = EPOCH + end_us * MICROSECOND
+        end_us = min(self._world.time_us() + delay_us, TIME_MAX_US)
+        while event := self._release.advance(end_us):
+            self._callbacks.raise_interruption()
+            if len(event) == 2:
+                is_of_timer, text = event
+                if not (is_of_timer and ignore_failures):
+                    raise Failed(text) from self._executor.last_error if is_of_timer else None
+            else:
+                self._run_task(Order(*event), ignore_failures)
 
     def work(self) -> list[dict[str, typing.Any]]:
         """The stored timers and tasks, the earliest first. Each is JSON with the members id, kind,
         call, args, state, due, failures and error. The state is "pending" or "suspended"."""
-        return [work.describe(item) for item in work.items_in_order(self._world.store)]
+        return list(map(describe, stored_items(self._world.read())))
 
     def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Runs a command or a query, as Service.call() does. If the method raises an unexpected
@@ -95,7 +118,7 @@ class Sandbox(typing.Generic[S]):
         __tracebackhide__ = True  # pytest shows the caller's line
         signature = signature_of(self._executor.definition, method)
         body = body_of(signature, signature.bind(args, kwargs), self._key)
-        reply = self._reply(self._execute(body) if signature.is_command else self._query(body))
+        reply = self._reply(self._send(body, signature.is_command, self._authority))
         result: R = signature.result.decode(from_json(reply), Scope())
         return result
 
@@ -119,21 +142,30 @@ class Sandbox(typing.Generic[S]):
             raise
 
     @staticmethod
-    def _on(world: World, service: type[N]) -> Sandbox[N]:
+    def _on(world: lib.World, service: type[N]) -> Sandbox[N]:
         sandbox: Sandbox[N] = Sandbox.__new__(Sandbox)
         sandbox._start(service, world)
         return sandbox
 
-    def _start(self, service: type[S], world: World) -> None:
+    def _start(self, service: type[S], world: lib.World) -> None:
         self._world = world
         self._key: str | None = None
-        self._executor = Executor(Definition(service), capture_context(), None)
+        self._authority = lib.AUTHORITY_ORDINARY
+        definition = Definition(service)
+        self._executor = Executor(definition, capture_context(), None)
+        self._callbacks = Callbacks(self._executor)
+        callbacks: dict[str, object] = {
+            "execute": self._callbacks.execute,
+            "query": self._callbacks.query,
+            "next_time": definition.next_time_us,
+        }
+        self._release = lib.Release(world, definition.declarations, callbacks)
         self._deploy()
 
     def _deploy(self) -> None:
-        release, store = deploy.Release(self._executor.definition, MEMBER), self._world.store
+        release = deploy.Release(self._executor.definition, MEMBER)
         try:
-            while step := release.plan(read_schema(store), [MEMBER]).step:
+            while step := release.plan(read_schema(self._world.read()), [MEMBER]).step:
                 code, reply = self._execute(self._executor.entry_of(step))
                 if code == FAILED and step["step"] == "build":
                     self._execute(self._executor.entry_of(deploy.failure_of(step, reply.decode())))
@@ -142,67 +174,46 @@ class Sandbox(typing.Generic[S]):
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
 
-    def _run_due(self, ignores_failures: bool) -> float:
-        """Plays the scheduler until nothing is due. Returns the next due time."""
+    def _run_task(self, order: Order, ignores_failure: bool) -> None:
         __tracebackhide__ = True
-        slots = dict.fromkeys(self._executor.definition.tasks, work.BATCH_MAX)
-        for _ in range(DISPATCHES_MAX):
-            reply = self._step("dispatch", outcomes=[], held=[], slots=slots, takes_suspect=True)
-            if not reply["claims"]:
-                return math.inf if reply["next_us"] is None else int(reply["next_us"])
-            for claim in reply["claims"]:
-                outcome, cause = self._attempt(claim)
-                if not outcome:
-                    continue
-                self._step("settle", outcomes=[outcome])
-                if outcome["result"] == work.FAILED and not ignores_failures:
-                    self._step("dispatch", outcomes=[], held=[])  # requeues the other claims
-                    text = f"the {work.NOUNS[claim['kind']]} {claim['name']}: {outcome['error']}"
-                    raise Failed(text) from cause
-        raise Failed(f"{claim['name']} keeps adding work without a delay, so no time can pass")
-
-    def _attempt(self, claim: Json) -> tuple[Json, BaseException | None]:
-        executor = self._executor
-        if claim["kind"] != work.TASK:
-            step = {"step": "fire", "id": claim["id"], "serial": claim["serial"]}
-            return timer_outcome(claim, self._execute(executor.entry_of(step))), executor.last_error
-        caller = copy.copy(self)
-        caller._key = None
+        definition, caller = self._executor.definition, copy.copy(self)
+        caller._key, caller._authority = None, lib.AUTHORITY_TASK
+        error: BaseException | None = Abandoned()  # if the test is interrupted
         try:
-            result = invoke(executor.definition.tasks[claim["name"]], claim, caller)
+            result = invoke(definition, order, caller)
             if inspect.iscoroutine(result):  # in a thread, because the test may be async too
                 with concurrent.futures.ThreadPoolExecutor(1) as pool:
                     pool.submit(asyncio.run, result).result()
-        except (Exception, SystemExit) as error:
-            return task_outcome(claim, error), error
-        return task_outcome(claim, None), None
-
-    def _step(self, kind: str, **members: Json) -> Json:
-        entry = self._executor.entry_of({"step": kind, **members})
-        return from_json(self._reply(self._execute(entry)))
+            error = None
+        except (Exception, SystemExit) as raised:
+            error = raised
+        finally:
+            report = report_of(error)
+            self._release.finish(order.number, *report)
+        if report[0] in (lib.ATTEMPT_FAILED, lib.ATTEMPT_FAILED_FOR_GOOD) and not ignores_failure:
+            name = order.signature_in(definition).name
+            raise Failed(f"the task {name}: {report[1].decode()}") from error
 
     def _execute(self, body: bytes) -> Reply:
+        return self._send(body, True, lib.AUTHORITY_ORDINARY)
+
+    def _send(self, body: bytes, is_command: bool, authority: int) -> Reply:
         if len(body) > lib.ENTRY_MAX:
             raise Error(too_large("call", len(body), lib.ENTRY_MAX), lib.ETOOBIG)
-        world, code = self._world, FAILED
-        world.entries_n += 1
-        stamp = Stamp((world.time - EPOCH) // MICROSECOND, 1, world.entries_n)
-        try:
-            code, reply = self._executor.execute(body, world.store, stamp, 0)
-        finally:
-            world.store.end(code == 0)
-        return code, reply
-
-    def _query(self, body: bytes) -> Reply:
-        return self._executor.query(body, self._world.store)
+        self._executor.last_error = None
+        reply = self._release.call(body, is_command, authority)
+        self._callbacks.raise_interruption()
+        return reply
 
     def _reply(self, reply: Reply) -> bytes:
         __tracebackhide__ = True
         code, text = reply
         if code == FAILED:
             raise Failed(text.decode()) from self._executor.last_error
+        if code in ABORTED:
+            raise Failed(f"the call has failed, and nothing was changed: {text.decode()}", code)
         if code < 0:
-            raise Error(text.decode(), lib.EAPPLY)
+            raise Error(text.decode() or lib.error_text(code), code)
         if code:
             raise Refused(code, text.decode())
         return text

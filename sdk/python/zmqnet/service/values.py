@@ -57,6 +57,8 @@ show = shortener.repr
 class Mismatch(ValueError):
     """A value does not fit its type. The text is a sentence whose subject is `path`."""
 
+    is_stored = False  # the value was read from the store, so another release may have written it
+
     def __init__(self, problem: str, path: str = "") -> None:
         super().__init__()
         self.problem = problem
@@ -65,6 +67,10 @@ class Mismatch(ValueError):
     def at(self, step: str) -> Mismatch:
         self.path = step + self.path
         return self
+
+    def at_stored(self, step: str) -> Mismatch:
+        self.is_stored = True
+        return self.at(step)
 
     def __str__(self) -> str:
         return f"{self.path[:300]} {self.problem}"

@@ -3,7 +3,6 @@
 
     serve     runs a replica
     data      export, import, shell and rehearse
-    backlog   work, retry and discard
     copies    a copy of the state in this process, from a backup
     target    finds the class and the running service, and sends requests to it
 

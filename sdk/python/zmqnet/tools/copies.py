@@ -10,8 +10,8 @@ import tempfile
 import time
 import typing
 
+from .. import _native as lib
 from ..service.backups import read_backup
-from ..service.store import MemoryStore
 from .target import Target
 
 T = typing.TypeVar("T")
@@ -33,7 +33,7 @@ def progress(items: typing.Iterable[T], what: str, total: int = 0) -> typing.Ite
         yield item
 
 
-def copy_state(target: Target, backup: str | None) -> MemoryStore:
+def copy_state(target: Target, backup: str | None) -> lib.World:
     """Without a `backup`, it takes one from the running service."""
     if backup:
         return read_backup(backup, target.name)

@@ -16,15 +16,17 @@ import typing
 
 from pydantic_core import from_json, to_json
 
+from .. import _native as lib
 from ..results import Error, Refused
-from ..service import exchange, layout, opening, reports, work
-from ..service.backups import deploy_on, read_backup
+from ..service import exchange, layout, opening, reports
+from ..service.backups import deploy_on, now_us, read_backup
 from ..service.catalog import read_schema
 from ..service.election import services_in
 from ..service.executor import decode_args
+from ..service.operators import describe
 from ..service.replica import STEP_SECONDS
 from ..service.state import Call
-from ..service.store import MemoryStore, Store
+from ..service.store import Store, request, stored_items
 from ..service.testing import Sandbox
 from ..service.values import Json, Mismatch
 from .copies import copy_state, progress, say
@@ -37,13 +39,13 @@ END = {"type": "end"}
 
 
 def summary_of(store: Store) -> str:
-    nouns = {
-        layout.TABLE: "rows",
-        layout.FIELD: "fields",
-        layout.WORK: "timers and tasks",
-        layout.OUTCOME: "idempotency keys",
+    of_core = request(store, {"admin": "count"})
+    counts = {
+        "rows": store.count(*layout.range_of(layout.TABLE)),
+        "fields": store.count(*layout.range_of(layout.FIELD)),
+        "timers and tasks": of_core["items"],
+        "idempotency keys": of_core["keys"],
     }
-    counts = {noun: store.count(*layout.range_of(prefix)) for prefix, noun in nouns.items()}
     return ", ".join(f"{noun}: {count:,}" for noun, count in counts.items())
 
 
@@ -85,22 +87,22 @@ def import_(arguments: argparse.Namespace) -> None:
     say(f"imported {target.name} ({summary_of(store)})")
 
 
-def load_file(path: str, cls: type) -> MemoryStore:
-    store = MemoryStore()
-    sandbox: Sandbox[object] = deploy_on(store, cls)
+def load_file(path: str, cls: type) -> Store:
+    world = lib.World(now_us())
+    sandbox: Sandbox[object] = deploy_on(world, cls)
 
-    def send(request: Json) -> Json:
-        return from_json(sandbox._reply(sandbox._execute(to_json(request))))
+    def send(body: Json) -> Json:
+        return from_json(sandbox._reply(sandbox._send(to_json(body), True, lib.AUTHORITY_OPERATOR)))
 
     try:
         with open(sys.stdin.fileno() if path == "-" else path, "rb") as file:
             if not file.peek(1) and path != os.devnull:  # its producer has probably failed
                 raise Error("the input is empty")
             load_lines(progress(file, "checked {} lines"), send)
-        deploy_on(store, cls)
+        deploy_on(world, cls)
     except Error as error:
         raise Error(f"{path}: {error}. Nothing was imported") from error.__cause__
-    fields = sandbox._executor.definition.fields.values()
+    store, fields = world.read(), sandbox._executor.definition.fields.values()
     if absent := [
         field.key for field in fields if not store.get(layout.FIELD + field.key.encode())
     ]:
@@ -156,9 +158,9 @@ def batches(lines: typing.Iterator[bytes], is_export: bool) -> typing.Iterator[t
 
 def shell(arguments: argparse.Namespace) -> None:
     target = Target(arguments, needs_class=True)
-    store = copy_state(target, arguments.backup)
-    version = read_schema(store)["version"]
-    call = deploy_on(store, target.cls)._executor.begin_query(store)
+    world = copy_state(target, arguments.backup)
+    version = read_schema(world.read())["version"]
+    call = deploy_on(world, target.cls)._executor.begin_query(world.read())
     definition = call.definition
     if definition.version > version:
         say(f"the copy has been migrated from version {version} to version {definition.version}")
@@ -167,7 +169,7 @@ def shell(arguments: argparse.Namespace) -> None:
         "__name__": "__main__",
         "state": call.state,
     }
-    names["work"] = [work.describe(item) for item in work.items_in_order(store)]
+    names["work"] = list(map(describe, stored_items(call.store)))
     if not sys.stdin.isatty():
         exec(compile(sys.stdin.read(), "<stdin>", "exec"), names)
         return
@@ -191,11 +193,11 @@ def shell(arguments: argparse.Namespace) -> None:
 
 def rehearse(arguments: argparse.Namespace) -> None:
     target = Target(arguments, needs_class=True)
-    store = read_backup(arguments.backup, target.name)
-    version, since = read_schema(store)["version"], time.monotonic()
-    print(f"the backup has version {version} ({summary_of(store)})", flush=True)
+    world = read_backup(arguments.backup, target.name)
+    version, since = read_schema(world.read())["version"], time.monotonic()
+    print(f"the backup has version {version} ({summary_of(world.read())})", flush=True)
     try:
-        call = deploy_on(store, target.cls)._executor.begin_query(store)
+        call = deploy_on(world, target.cls)._executor.begin_query(world.read())
     except Error as error:
         raise Error(f"the deploy would fail: {error}") from error.__cause__
     seconds, migrations = time.monotonic() - since, call.definition.migrations
@@ -233,17 +235,18 @@ def unreadable_records(call: Call) -> typing.Iterator[str]:
 
 def unrunnable_work(call: Call) -> typing.Iterator[str]:
     definition = call.definition
-    missing: collections.Counter[work.Function] = collections.Counter()
-    for item in work.items_in_order(call.store):
-        if item.kind == work.PERIODIC:  # which a release may simply drop
+    missing: collections.Counter[tuple[str, str]] = collections.Counter()
+    for item in stored_items(call.store):
+        kind, name = item["kind"], item["call"]
+        if kind == exchange.PERIODIC:  # which a release may simply drop
             continue
-        signatures = definition.tasks if item.kind == work.TASK else definition.commands
-        if item.name not in signatures:
-            missing[item.kind, item.name] += 1
+        signatures = definition.tasks if kind == exchange.TASK else definition.commands
+        if name not in signatures:
+            missing[kind, name] += 1
             continue
         try:
-            decode_args(signatures[item.name], from_json(item.call))
+            decode_args(signatures[name], from_json(item["body"]))
         except Refused as refused:
-            yield f"the {item.kind} {item.id} could not run: {refused}"
+            yield f"the {kind} {item['id']} could not run: {refused}"
     for (kind, name), count in missing.items():
         yield f"this release does not have {name}, so its {kind}s would wait ({count:,} are stored)"

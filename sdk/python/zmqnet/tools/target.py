@@ -8,22 +8,15 @@ import contextlib
 import dataclasses
 import functools
 import importlib
-import json
 import os
 import sys
-import time
 import typing
 
-from pydantic_core import to_json
-
 from .. import _native as lib
-from .._explain import Facts, explain
 from ..node import Client
-from ..results import Error, NeverSent, Unknown
-from ..service import opening
+from ..results import Error, NeverSent
+from ..service import opening, operators
 from ..service.definition import Definition
-from ..service.executor import NOT_YET
-from ..service.handle import PAUSE_SECONDS, is_transient, pause
 from ..service.replica import Settings
 from ..service.values import Json
 
@@ -142,35 +135,24 @@ class Target:
         return Error(f"{text}, but this tool needs a running service: {error}", error.status)
 
     def query(self, request: Json) -> Json:
-        return self._send(to_json(request), is_command=False)
+        return self._send(request, False, QUERY_SECONDS)
 
     def command(self, request: Json) -> Json:
-        return self._send(to_json(request), is_command=True)
+        return self._send(request, True, COMMAND_SECONDS)
 
-    def _send(self, body: bytes, is_command: bool) -> Json:
-        """Retries through elections and restarts. A command takes effect at most once."""
-        deadline = time.monotonic() + (COMMAND_SECONDS if is_command else QUERY_SECONDS)
+    def _send(self, request: Json, is_command: bool, seconds: float) -> Json:
         client = self.client
-        unknown: Error | None = None
-        while True:
-            seconds = max(deadline - time.monotonic(), PAUSE_SECONDS)
-            try:
-                if is_command:
-                    return json.loads(client.append(body, retry=unknown, timeout=seconds).reply)
-                return json.loads(client.read(body, timeout=seconds).reply)
-            except Error as error:
-                explain(error, Facts("request", size=len(body), is_service=True))
-                if error.status == lib.ENOLOG:
-                    option = "--data" if self.route.asks_for_peers else "-p"
-                    raise Error(
-                        f"the replicas run no service named {self.name}. A service is named after "
-                        "its class. To list the services, run: "
-                        f"zmqnet {option} {self.route.peers} status",
-                        lib.ECONFIG,
-                    ) from None
-                if not is_transient(error, is_command) and getattr(error, "code", 0) != NOT_YET:
-                    raise
-                if time.monotonic() + 2 * PAUSE_SECONDS > deadline:
-                    raise self._not_running(error) from None
-                unknown = error if isinstance(error, Unknown) else None
-            pause(PAUSE_SECONDS)
+        try:
+            return operators.send(client, request, is_command, seconds)
+        except Error as error:
+            if error.status == lib.ENOLOG:
+                option = "--data" if self.route.asks_for_peers else "-p"
+                raise Error(
+                    f"the replicas run no service named {self.name}. A service is named after "
+                    "its class. To list the services, run: "
+                    f"zmqnet {option} {self.route.peers} status",
+                    lib.ECONFIG,
+                ) from None
+            if operators.may_succeed_later(error, is_command):
+                raise self._not_running(error) from None
+            raise

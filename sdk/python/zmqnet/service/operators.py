@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: MIT
+"""The operator's side of a service: its stored work, and its clock. The core answers these
+requests, which docs/reference/service-protocol.md lists."""
+
+from __future__ import annotations
+
+import datetime
+import json
+import time
+import typing
+
+from pydantic_core import from_json, to_json
+
+from .. import _native as lib
+from .._explain import Facts, explain
+from ..node import Client
+from ..results import Error, Result, Unknown
+from .executor import NOT_YET
+from .layout import MICROSECOND, time_of
+from .retries import PAUSE_SECONDS, is_transient, pause
+from .store import pages
+from .values import Json, format_time
+
+State = typing.Literal["failing", "suspended", "pending", "running", "future", "any"]
+
+
+def send(client: Client, body: Json, is_command: bool, timeout: float) -> Json:
+    """Retries through elections and restarts. A command takes effect at most once."""
+    text, authority = to_json(body), lib.AUTHORITY_OPERATOR
+    deadline = time.monotonic() + timeout
+    unknown: Error | None = None
+    while True:
+        seconds = max(deadline - time.monotonic(), PAUSE_SECONDS)
+        try:
+            if is_command:
+                call = client._append(text, None, None, unknown, seconds, authority)
+            else:
+                call = client._query(text, None, None, seconds, 0, authority)
+            return json.loads(typing.cast(Result, client._calls.wait(call)).reply)
+        except Error as error:
+            explain(error, Facts("request", size=len(text), is_service=True))
+            if not may_succeed_later(error, is_command):
+                raise
+            if time.monotonic() + 2 * PAUSE_SECONDS > deadline:
+                raise
+            unknown = error if isinstance(error, Unknown) else None
+        pause(PAUSE_SECONDS)
+
+
+def may_succeed_later(error: Error, is_command: bool) -> bool:
+    return is_transient(error, is_command) or getattr(error, "code", 0) == NOT_YET
+
+
+def describe(item: Json) -> dict[str, typing.Any]:
+    return {
+        **{name: item[name] for name in ("id", "kind", "call")},
+        "args": from_json(item["body"])["args"],
+        "state": item["state"],
+        "due": format_time(time_of(item["due_us"])),
+        "failures": item["failures"],
+        "error": item["error"],
+    }
+
+
+class Operator:
+    """What an operator can do with the timers, the tasks and the clock of a service. Get it from
+    `service.operator`. Over the network, the key needs the right `operate`.
+
+    The methods block, and raise the errors of Service.call(). In asyncio, call them through
+    asyncio.to_thread(). The leader logs each change.
+
+    A `state` is "failing", "suspended", "pending", "running", "future" or "any". "failing" means
+    the items that are suspended, or that have failed 5 times in a row. "future" means the timers
+    that were set for an absolute time while the clock was wrong."""
+
+    def __init__(self, client: Client, timeout: float) -> None:
+        self._client = client
+        self._timeout = timeout
+
+    def backlog(self) -> list[dict[str, typing.Any]]:
+        """Return a row for each function that has stored work. A row has the members kind, call,
+        pending, due, running, failing, waiting, suspended, late_us and is_missing."""
+        return list(self._query({"admin": "backlog"}))
+
+    def work(
+        self, state: State = "failing", *, call: str | None = None
+    ) -> list[dict[str, typing.Any]]:
+        """Return the timers and tasks in a state, optionally only those of the function `call`.
+        Each has the members id, kind, call, args, state, due, failures and error."""
+        listed = pages(self._query, {"admin": "list", "state": state, "call": call})
+        return [describe(item) for page in listed for item in page["items"]]
+
+    def retry(self, *ids: str, call: str | None = None, all: bool = False) -> int:
+        """Make failed items due now, with all of their attempts, and return their number. Select
+        them by their ids, or select the failing items of the function `call`, or `all` failing
+        items. Raises Refused if an id is unknown, or if its item has not failed."""
+        return self._change("retry", ids, call, all, "failing")
+
+    def discard(
+        self, *ids: str, call: str | None = None, all: bool = False, state: State = "suspended"
+    ) -> int:
+        """Delete items, and return their number. `call` and `all` select the items in `state`. A
+        running task is not interrupted. Raises Refused if an id is unknown."""
+        return self._change("discard", ids, call, all, state)
+
+    def reset_clock(self) -> datetime.timedelta:
+        """Set the log's time back to the clocks of the majority, and return by how much it went
+        back. Correct those clocks first. Delays that began in the future start again. Timers that
+        have fired and idempotency keys that have expired are not restored."""
+        reply = self._command({"admin": "reset_clock"})
+        return MICROSECOND * int(reply["from_us"] - reply["to_us"])
+
+    def _change(
+        self, action: str, ids: tuple[str, ...], call: str | None, is_all: bool, state: State
+    ) -> int:
+        if [bool(ids), bool(call), is_all].count(True) != 1:
+            raise TypeError(f"{action}() needs exactly one of ids, call=NAME and all=True")
+        selection = {"ids": ids} if ids else {"call": call, "state": state}
+        return sum(page["changed"] for page in pages(self._command, {"admin": action, **selection}))
+
+    def _query(self, body: Json) -> Json:
+        return send(self._client, body, False, self._timeout)
+
+    def _command(self, body: Json) -> Json:
+        return send(self._client, body, True, self._timeout)

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: MIT
+"""When a call of a service is tried again."""
+
+from __future__ import annotations
+
+import contextlib
+import queue
+
+from .. import _native as lib
+from .._threads import Mailbox
+from ..results import Error, Unknown
+from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS
+
+PAUSE_SECONDS = 0.05  # between two tries
+TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
+
+
+def pause(seconds: float) -> None:
+    with contextlib.suppress(queue.Empty):
+        Mailbox().get(seconds)  # lets other greenlets run
+
+
+def is_transient(error: Error, is_command: bool) -> bool:
+    """Whether another try is safe, and may succeed."""
+    if error.receipt and error.receipt.why in WRONG_KEYS:
+        return False
+    if isinstance(error, Unknown) and is_command:
+        return bool(getattr(error.receipt, "retry_token", None))
+    return error.status in TRANSIENT
