@@ -83,9 +83,9 @@ static PyObject *submit(PyObject *module, PyObject *args)
     const char *log, *body;
     Py_ssize_t bytes, key_bytes;
     void *number;
-    if (!PyArg_ParseTuple(args, "O&O&y#z#O&iIO&", py_to_node, &self, py_to_name, &log, &body, &bytes,
-                          &call.key, &key_bytes, py_to_retry_token, &call.retry, &call.authority, &call.timeout_ms,
-                          to_number, &number))
+    if (!PyArg_ParseTuple(args, "O&O&y#z#O&iIO&", py_to_node, &self, py_to_name, &log, &body,
+                          &bytes, &call.key, &key_bytes, py_to_retry_token, &call.retry,
+                          &call.authority, &call.timeout_ms, to_number, &number))
         return NULL;
     call.key_bytes = (size_t)key_bytes;
     return PyLong_FromLong(
@@ -101,7 +101,8 @@ static PyObject *query(PyObject *module, PyObject *args)
     unsigned long long known_hash;
     void *number;
     if (!PyArg_ParseTuple(args, "O&O&y#z#KiIO&", py_to_node, &self, py_to_name, &log, &body, &bytes,
-                          &call.key, &key_bytes, &known_hash, &call.authority, &call.timeout_ms, to_number, &number))
+                          &call.key, &key_bytes, &known_hash, &call.authority, &call.timeout_ms,
+                          to_number, &number))
         return NULL;
     call.key_bytes = (size_t)key_bytes;
     call.known_hash = known_hash;

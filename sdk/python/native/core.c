@@ -34,7 +34,8 @@ struct functions {
 static bool read_functions(PyObject *list, struct functions *functions)
 {
     Py_ssize_t n = PyList_Size(list);
-    *functions = (struct functions){n >= 0 ? calloc((size_t)n + 1, sizeof *functions->at) : NULL, 0};
+    *functions =
+        (struct functions){n >= 0 ? calloc((size_t)n + 1, sizeof *functions->at) : NULL, 0};
     if (n >= 0 && !functions->at)
         PyErr_NoMemory();
     for (; functions->at && functions->n < (size_t)n; functions->n++) {
@@ -283,14 +284,17 @@ static PyObject *release_finish(struct release *self, PyObject *args)
 
 static bool add_constants(PyObject *module)
 {
-#define CONSTANT(name) {#name, ZN_##name}
+#define CONSTANT(name)                                                                             \
+    {                                                                                              \
+#name, ZN_##name                                                                           \
+    }
     static const struct {
         const char *name;
         int value;
     } constants[] = {
-        CONSTANT(ATTEMPT_CANCELLED), CONSTANT(ATTEMPT_DONE),      CONSTANT(ATTEMPT_FAILED),
+        CONSTANT(ATTEMPT_CANCELLED),       CONSTANT(ATTEMPT_DONE),      CONSTANT(ATTEMPT_FAILED),
         CONSTANT(ATTEMPT_FAILED_FOR_GOOD), CONSTANT(ATTEMPT_POSTPONED), CONSTANT(ORDER_START),
-        CONSTANT(ORDER_TIME_OUT),    CONSTANT(WORK_ATTEMPTS),     CONSTANT(WORK_ATTEMPTS_MAX),
+        CONSTANT(ORDER_TIME_OUT),          CONSTANT(WORK_ATTEMPTS),     CONSTANT(WORK_ATTEMPTS_MAX),
     };
 #undef CONSTANT
     for (size_t i = 0; i < sizeof constants / sizeof *constants; i++)
@@ -323,10 +327,12 @@ bool py_add_core(PyObject *module)
         {0},
     };
 #define SLOTS(name)                                                                                \
-    static PyType_Slot name##_slots[] = {{Py_tp_new, name##_new},                                  \
-                                         {Py_tp_dealloc, name##_dealloc},                          \
-                                         {Py_tp_methods, name##_methods},                          \
-                                         {0}}
+    static PyType_Slot name##_slots[] = {                                                          \
+        {Py_tp_new, name##_new},                                                                   \
+        {Py_tp_dealloc, name##_dealloc},                                                           \
+        {Py_tp_methods, name##_methods},                                                           \
+        {0}                                                                                        \
+    }
     SLOTS(driver);
     SLOTS(world);
     SLOTS(release);

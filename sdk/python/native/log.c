@@ -250,7 +250,10 @@ static void detach(struct log *log)
     Py_DECREF((PyObject *)log);
 }
 
-void py_log_keep(PyObject *log, PyObject *driver) { ((struct log *)log)->driver = Py_NewRef(driver); }
+void py_log_keep(PyObject *log, PyObject *driver)
+{
+    ((struct log *)log)->driver = Py_NewRef(driver);
+}
 
 /* ---- the callbacks of a sandbox, which has no log ---- */
 

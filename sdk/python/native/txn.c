@@ -300,8 +300,9 @@ static PyObject *request(struct txn *txn, PyObject *body)
         code = zn_request_answer(&work, given, true, &writer);
         reply = zn_writer_slice(&writer);
     }
-    PyObject *result = code == ZMQNET_ENOMEM ? PyErr_NoMemory()
-                                             : Py_BuildValue("iN", code, py_bytes(reply.at, reply.n));
+    PyObject *result = code == ZMQNET_ENOMEM
+                           ? PyErr_NoMemory()
+                           : Py_BuildValue("iN", code, py_bytes(reply.at, reply.n));
     zn_bytes_free(&writer.bytes);
     return result;
 }

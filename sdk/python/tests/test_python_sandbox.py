@@ -35,11 +35,11 @@ from support import python
 zmqnet = python.import_package()
 
 from zmqnet import Failed, Refused, StoredAs, Table  # noqa: E402
-from zmqnet.service import catalog, deploy, idempotency, layout  # noqa: E402
+from zmqnet.service import catalog, deploy, layout  # noqa: E402
 from zmqnet.service.deadline import DeadlineExceeded, Watchdog  # noqa: E402
 from zmqnet.service.definition import Definition  # noqa: E402
 from zmqnet.service.transaction import Transaction  # noqa: E402
-from zmqnet.service.store import MemoryStore  # noqa: E402
+from zmqnet.service.store import Store  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 
 FAILED = 65532
@@ -71,7 +71,7 @@ def look(sandbox, action):
 
 
 def records(sandbox):
-    return dict(sandbox._world.store.scan(b"", b"\xff"))
+    return dict(sandbox._world.read().scan(b"", b"\xff"))
 
 
 def send(sandbox, body):
@@ -833,15 +833,23 @@ def test_the_records_of_an_expired_key_are_deleted():
     assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
 
 
-@pytest.mark.parametrize(
-    "reply, kept", [(b"", 100_000), (bytes((1 << 20) - 50), 64)], ids=["number", "bytes"]
-)
-def test_the_oldest_keys_make_room(reply, kept):
-    store = MemoryStore()
-    for i in range(kept + 2):
-        idempotency.add(store, f"{i:06}", idempotency.Outcome(i, 0, [], reply))
+@pytest.mark.parametrize("size, kept", [(0, 100_000), ((1 << 20) - 200, 64)], ids=["number", "bytes"])
+def test_the_oldest_keys_make_room(size, kept):
+    runs = collections.Counter()
+
+    @dataclass
+    class Echo:
+        @zmqnet.command
+        def echo(self, n: int) -> str:
+            runs[n] += 1
+            return "x" * size
+
+    echo = Sandbox(Echo)
+    for n in [*range(kept + 2), 2, 1]:
+        assert call(echo, "echo", f"{n:06}", n=n)[0] == 0
+    store = echo._world.read()
     assert store.count(b"k", b"l") == store.count(b"e", b"f") == kept
-    assert not idempotency.find(store, "000001", 0) and idempotency.find(store, "000002", 0)
+    assert (runs[1], runs[2]) == (2, 1)
 
 
 # ---- tables ----
@@ -1114,7 +1122,7 @@ def _work(monkeypatch):
     counter = collections.Counter()
     for cls, names in (
         (Transaction, ("changed_text", "decode")),
-        (MemoryStore, ("get", "put", "delete", "count")),
+        (Store, ("get", "put", "delete", "count")),
     ):
         for name in names:
 
@@ -1514,7 +1522,7 @@ def test_a_step_of_a_build_may_be_repeated(monkeypatch):
         put_row(old, key, key)
     new_class = row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)")
     release, steps_n = deploy.Release(Definition(new_class), "new"), 0
-    while step := release.plan(catalog.read_schema(old._world.store), ["sandbox", "new"]).step:
+    while step := release.plan(catalog.read_schema(old._world.read()), ["sandbox", "new"]).step:
         assert (
             send(old, old._executor.entry_of(step))
             == send(old, old._executor.entry_of(step))
@@ -1645,12 +1653,12 @@ def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
         definition = Definition(classes[name])
         definition.code = definition.code._replace(hash=name)
         running[member] = deploy.Release(definition, member)
-        sandbox._executor = type(sandbox._executor)(definition, contextvars.copy_context(), None)
-        while step := running[member].plan(catalog.read_schema(sandbox._world.store), members).step:
+        sandbox._join(definition)
+        while step := running[member].plan(catalog.read_schema(sandbox._world.read()), members).step:
             code, reply = send(sandbox, sandbox._executor.entry_of(step))
             if code:
                 send(sandbox, sandbox._executor.entry_of(deploy.failure_of(step, reply)))
-        schema = catalog.read_schema(sandbox._world.store)
+        schema = catalog.read_schema(sandbox._world.read())
         return schema["version"], sum(
             "n/a" in release.plan(schema, members).problem for release in running.values()
         )

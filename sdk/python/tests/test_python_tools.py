@@ -89,7 +89,7 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     old, new = club(OLD), club(NEW)
     sandbox = Sandbox(old)
     sandbox.using(key="k").call(old.fill)
-    store = sandbox.upgrade(new)._world.store
+    store = sandbox.upgrade(new)._world.read()
     lines = list(exchange.lines_of(store))
     copy = load(tmp_path, lines, new)
     assert records(copy) == records(store) and list(exchange.lines_of(copy)) == lines

@@ -524,7 +524,9 @@ class Node:
         if key is None and name in self._handle.rafts and not authority:
             start = functools.partial(self._handle.rafts[name].append, body, token)
         else:
-            start = functools.partial(lib.submit, self._handle.node, name, body, key, token, authority)
+            start = functools.partial(
+                lib.submit, self._handle.node, name, body, key, token, authority
+            )
         call = Call(self, Kind.APPEND, start, timeout_ms, len(body))
         call.retry, call.target = retry, name
         return call

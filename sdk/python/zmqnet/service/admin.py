@@ -40,7 +40,12 @@ def answer(request: Json, store: Store, definition: Definition) -> Json:
 
 
 def perform(
-    request: Json, store: Store, definition: Definition, catalog: Catalog, now_us: int, is_logged: bool
+    request: Json,
+    store: Store,
+    definition: Definition,
+    catalog: Catalog,
+    now_us: int,
+    is_logged: bool,
 ) -> Json:
     action = name_of(request)
     if action not in ("begin_import", "import", "finish_import"):

@@ -60,7 +60,9 @@ def write_schema(store: Store, schema: Json) -> None:
     store.put(layout.REVISION, revision.encode())
     # A periodic command keeps its due time while any member announces it, so a rolling deploy does
     # not restart its interval.
-    periodic = [name for member in schema["members"].values() for name in member.get("periodic", ())]
+    periodic = [
+        name for member in schema["members"].values() for name in member.get("periodic", ())
+    ]
     request(store, {"admin": "follow", "held": "import" in schema, "periodic": periodic})
 
 

@@ -58,8 +58,8 @@ def enqueue(task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
 
 
 def running_command(function: str) -> Call:
-    call: Call | None
-    if not (call := running.get(None)):
+    call: Call | None = running.get(None)
+    if not call:
         raise RuntimeError(
             f"only a command can call zmqnet.{function}(). From a task or a view, call a command "
             "that does it. In a test, make that call through zmqnet.testing.Sandbox"

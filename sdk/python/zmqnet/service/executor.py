@@ -6,7 +6,6 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import decimal
-import functools
 import hmac
 import json
 import math
@@ -285,7 +284,9 @@ class Executor:
                 call = Call(self._classes, store, catalog, stamp)
                 return run(signature, call, decode_stored_args(signature, message))
 
-            in_context = functools.partial(self._context.copy().run, run_command)
+            def in_context() -> bytes:
+                return self._context.copy().run(run_command)
+
             return 0, self._run_detached(in_context, store) if self._watchdog else in_context()
         except BaseException as error:
             if isinstance(error, Mismatch) and error.is_stored:

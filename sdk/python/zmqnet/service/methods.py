@@ -173,7 +173,9 @@ def periodic(
     if isinstance(schedule, str):
         cron = Cron(schedule, "UTC" if timezone is None else timezone)
     elif timezone is not None:
-        raise TypeError("`timezone` needs a cron expression, because an interval has no time of day")
+        raise TypeError(
+            "`timezone` needs a cron expression, because an interval has no time of day"
+        )
     else:
         interval_us = duration_us(schedule, "the interval of @zmqnet.periodic(...)")
         if not INTERVAL_MIN.total_seconds() <= interval_us / 1e6 <= INTERVAL_MAX.total_seconds():

@@ -42,7 +42,9 @@ class Callbacks:
         self._executor = executor
         self._interruption: BaseException | None = None
 
-    def execute(self, body: bytes, store: Store, time_us: int, term: int, index: int, _: int) -> Reply:
+    def execute(
+        self, body: bytes, store: Store, time_us: int, term: int, index: int, _: int
+    ) -> Reply:
         try:
             return self._executor.execute(body, store, Stamp(time_us, term, index), 0)
         except BaseException as error:
@@ -151,7 +153,10 @@ class Sandbox(typing.Generic[S]):
         self._world = world
         self._key: str | None = None
         self._authority = lib.AUTHORITY_ORDINARY
-        definition = Definition(service)
+        self._join(Definition(service))
+        self._deploy()
+
+    def _join(self, definition: Definition) -> None:
         self._executor = Executor(definition, capture_context(), None)
         self._callbacks = Callbacks(self._executor)
         callbacks: dict[str, object] = {
@@ -159,8 +164,7 @@ class Sandbox(typing.Generic[S]):
             "query": self._callbacks.query,
             "next_time": definition.next_time_us,
         }
-        self._release = lib.Release(world, definition.declarations, callbacks)
-        self._deploy()
+        self._release = lib.Release(self._world, definition.declarations, callbacks)
 
     def _deploy(self) -> None:
         release = deploy.Release(self._executor.definition, MEMBER)

@@ -9,7 +9,7 @@ import sys
 
 from .. import _native as lib
 from ..results import Error
-from ..service.handle import pause
+from ..service.retries import pause
 from ..service.host import POLL_SECONDS, Host, hosts
 from ..service.opening import Options, launcher, open_all
 from .target import as_usage_errors, find_class, options_of, split_name
