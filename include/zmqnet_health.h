@@ -40,60 +40,60 @@ enum zmqnet_verdict {
  * change, and later versions may add codes. `verdict` is the best verdict that a report with this
  * problem can have. A report lists its problems in the order of this list, so the consequence comes
  * before its causes. docs/guides/runbook.md explains each code under its text. */
-#define ZMQNET_PROBLEMS(X)                                                                          \
-    /* Why writes have stopped. A log has at most one of these. */                                  \
-    X(NO_ANSWER, 1, "no_answer", UNAVAILABLE)                                                       \
-    X(CONFLICT, 2, "conflict", UNAVAILABLE)                                                         \
-    X(NOT_SET_UP, 3, "not_set_up", UNAVAILABLE)                                                     \
-    X(MAJORITY_LOST, 4, "majority_lost", UNAVAILABLE)                                               \
-    X(NO_MAJORITY, 5, "no_majority", UNAVAILABLE)                                                   \
-    X(LATEST_DATA_MISSING, 6, "latest_data_missing", UNAVAILABLE)                                   \
-    X(NO_LEADER, 7, "no_leader", UNAVAILABLE)                                                       \
-    X(NO_SPACE, 8, "no_space", UNAVAILABLE)                                                         \
-    X(NOT_SERVING, 9, "not_serving", UNAVAILABLE)                                                   \
-    X(SHARDS_UNAVAILABLE, 10, "shards_unavailable", UNAVAILABLE)                                    \
-    /* The data is at risk. */                                                                      \
-    X(ONE_COPY, 11, "one_copy", DEGRADED)                                                           \
-    X(UNRELATED_DATA, 12, "unrelated_data", DEGRADED)                                               \
-    X(DIVERGED, 13, "diverged", DEGRADED)                                                           \
-    X(REPLAY_DIVERGED, 14, "replay_diverged", DEGRADED)                                             \
-    /* A machine does not do its work. */                                                           \
-    X(MACHINE_REMOVED, 15, "machine_removed", DEGRADED)                                             \
-    X(SUPERSEDED, 16, "superseded", DEGRADED)                                                       \
-    X(MACHINE_BLOCKED, 17, "machine_blocked", DEGRADED)                                             \
-    X(DISK_FAILED, 18, "disk_failed", DEGRADED)                                                     \
-    X(CANNOT_APPLY, 19, "cannot_apply", DEGRADED)                                                   \
-    X(STUCK, 20, "stuck", DEGRADED)                                                                 \
-    X(MACHINE_DOWN, 21, "machine_down", DEGRADED)                                                   \
-    X(UNLISTED_VOTER_DOWN, 22, "unlisted_voter_down", DEGRADED)                                     \
-    X(LOG_NOT_OPEN, 23, "log_not_open", DEGRADED)                                                   \
-    X(LINK_DOWN, 24, "link_down", DEGRADED)                                                         \
-    X(CUT_OFF, 25, "cut_off", DEGRADED)                                                             \
-    X(SHARDS_DEGRADED, 26, "shards_degraded", DEGRADED)                                             \
-    /* The program, space, clocks and the configuration. */                                         \
-    X(PROGRAM, 27, "program", DEGRADED)                                                             \
-    X(QUERY_SUSPENDED, 28, "query_suspended", DEGRADED)                                             \
-    X(DISK_FULL, 29, "disk_full", DEGRADED)                                                         \
-    X(STORE_FULL, 30, "store_full", DEGRADED)                                                       \
-    X(SNAPSHOTS_FAIL, 31, "snapshots_fail", DEGRADED)                                               \
-    X(BACKUP_OVERDUE, 44, "backup_overdue", DEGRADED)                                               \
-    X(TIME_STOPPED, 32, "time_stopped", DEGRADED)                                                   \
-    X(CLOCK_SKEW, 33, "clock_skew", DEGRADED)                                                       \
-    X(LARGE_PACKETS_LOST, 34, "large_packets_lost", DEGRADED)                                       \
-    X(KEYS_DIFFER, 35, "keys_differ", DEGRADED)                                                     \
-    X(MACHINES_DIFFER, 36, "machines_differ", DEGRADED)                                             \
-    X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                               \
-    /* The timers and tasks of a service. A deploy may be the remedy, so these do not block one. */ \
-    X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                   \
-    X(TASK_OVERDUE, 46, "task_overdue", DEGRADED)                                                   \
-    /* These usually end by themselves. */                                                          \
-    X(LAGGING, 38, "lagging", DEGRADED)                                                             \
-    X(CATCHING_UP, 39, "catching_up", DEGRADED)                                                     \
-    X(CHANGING, 40, "changing", DEGRADED)                                                           \
-    X(STARTING, 41, "starting", DEGRADED)                                                           \
-    /* These may be intended. */                                                                    \
-    X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                        \
-    X(UPGRADE_PENDING, 43, "upgrade_pending", HEALTHY)                                              \
+#define ZMQNET_PROBLEMS(X)                                                                         \
+    /* Why writes have stopped. A log has at most one of these. */                                 \
+    X(NO_ANSWER, 1, "no_answer", UNAVAILABLE)                                                      \
+    X(CONFLICT, 2, "conflict", UNAVAILABLE)                                                        \
+    X(NOT_SET_UP, 3, "not_set_up", UNAVAILABLE)                                                    \
+    X(MAJORITY_LOST, 4, "majority_lost", UNAVAILABLE)                                              \
+    X(NO_MAJORITY, 5, "no_majority", UNAVAILABLE)                                                  \
+    X(LATEST_DATA_MISSING, 6, "latest_data_missing", UNAVAILABLE)                                  \
+    X(NO_LEADER, 7, "no_leader", UNAVAILABLE)                                                      \
+    X(NO_SPACE, 8, "no_space", UNAVAILABLE)                                                        \
+    X(NOT_SERVING, 9, "not_serving", UNAVAILABLE)                                                  \
+    X(SHARDS_UNAVAILABLE, 10, "shards_unavailable", UNAVAILABLE)                                   \
+    /* The data is at risk. */                                                                     \
+    X(ONE_COPY, 11, "one_copy", DEGRADED)                                                          \
+    X(UNRELATED_DATA, 12, "unrelated_data", DEGRADED)                                              \
+    X(DIVERGED, 13, "diverged", DEGRADED)                                                          \
+    X(REPLAY_DIVERGED, 14, "replay_diverged", DEGRADED)                                            \
+    /* A machine does not do its work. */                                                          \
+    X(MACHINE_REMOVED, 15, "machine_removed", DEGRADED)                                            \
+    X(SUPERSEDED, 16, "superseded", DEGRADED)                                                      \
+    X(MACHINE_BLOCKED, 17, "machine_blocked", DEGRADED)                                            \
+    X(DISK_FAILED, 18, "disk_failed", DEGRADED)                                                    \
+    X(CANNOT_APPLY, 19, "cannot_apply", DEGRADED)                                                  \
+    X(STUCK, 20, "stuck", DEGRADED)                                                                \
+    X(MACHINE_DOWN, 21, "machine_down", DEGRADED)                                                  \
+    X(UNLISTED_VOTER_DOWN, 22, "unlisted_voter_down", DEGRADED)                                    \
+    X(LOG_NOT_OPEN, 23, "log_not_open", DEGRADED)                                                  \
+    X(LINK_DOWN, 24, "link_down", DEGRADED)                                                        \
+    X(CUT_OFF, 25, "cut_off", DEGRADED)                                                            \
+    X(SHARDS_DEGRADED, 26, "shards_degraded", DEGRADED)                                            \
+    /* The program, space, clocks and the configuration. */                                        \
+    X(PROGRAM, 27, "program", DEGRADED)                                                            \
+    X(QUERY_SUSPENDED, 28, "query_suspended", DEGRADED)                                            \
+    X(DISK_FULL, 29, "disk_full", DEGRADED)                                                        \
+    X(STORE_FULL, 30, "store_full", DEGRADED)                                                      \
+    X(SNAPSHOTS_FAIL, 31, "snapshots_fail", DEGRADED)                                              \
+    X(BACKUP_OVERDUE, 44, "backup_overdue", DEGRADED)                                              \
+    X(TIME_STOPPED, 32, "time_stopped", DEGRADED)                                                  \
+    X(CLOCK_SKEW, 33, "clock_skew", DEGRADED)                                                      \
+    X(LARGE_PACKETS_LOST, 34, "large_packets_lost", DEGRADED)                                      \
+    X(KEYS_DIFFER, 35, "keys_differ", DEGRADED)                                                    \
+    X(MACHINES_DIFFER, 36, "machines_differ", DEGRADED)                                            \
+    X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                              \
+    /* Timers and tasks. A deploy may be the remedy, so these do not block a deploy. */            \
+    X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                  \
+    X(TASK_OVERDUE, 46, "task_overdue", DEGRADED)                                                  \
+    /* These usually end by themselves. */                                                         \
+    X(LAGGING, 38, "lagging", DEGRADED)                                                            \
+    X(CATCHING_UP, 39, "catching_up", DEGRADED)                                                    \
+    X(CHANGING, 40, "changing", DEGRADED)                                                          \
+    X(STARTING, 41, "starting", DEGRADED)                                                          \
+    /* These may be intended. */                                                                   \
+    X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                       \
+    X(UPGRADE_PENDING, 43, "upgrade_pending", HEALTHY)                                             \
     X(WORK_WAITING, 47, "work_waiting", HEALTHY)
 
 enum zmqnet_problem_code {

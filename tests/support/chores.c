@@ -5,9 +5,11 @@
  * The body of a call is the name of a function. A command is run, a task is enqueued, and "later"
  * sets a timer for tomorrow. With SWEEP=1, the periodic command `sweep` runs too.
  */
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <zmqnet_http.h>
@@ -38,14 +40,15 @@ static int unreadable(zmqnet_task *task, void *arg)
     return ZMQNET_CODE_NOT_YET;
 }
 
-/* Ignores that it is cancelled. */
+/* Blocks until the test unlocks the file `gate`, and so does not notice that it is cancelled. */
 static int hang(zmqnet_task *task, void *arg)
 {
     (void)task;
     (void)arg;
-    while (!is_fixed())
-        usleep(10000);
-    return 0;
+    int gate = open("gate", O_RDONLY);
+    int rc = flock(gate, LOCK_SH);
+    close(gate);
+    return rc;
 }
 
 static const struct zmqnet_function functions[] = {

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Replicas of support/chores.c, a service in C whose timers and tasks go wrong on request."""
 
+import fcntl
+
 from support import build
 from support.log import Log
 from support.web import Web
@@ -10,6 +12,12 @@ class Chores(Log):
     def __init__(self, count=3):
         super().__init__(count)
         self.web = Web(self)
+        self._gate = (self.dir / "gate").open("w")
+        fcntl.flock(self._gate, fcntl.LOCK_EX)
+
+    def __exit__(self, *exception):
+        self._gate.close()  # a replica cannot stop while its task hangs
+        return super().__exit__(*exception)
 
     def run(self, *names, **options):
         """Start or restart these replicas. `options` are environment variables."""
@@ -31,6 +39,7 @@ class Chores(Log):
 
     def fix(self):
         (self.dir / "fixed").touch()
+        self._gate.close()
 
     def metrics(self, name):
         """Return the service's samples at one replica, without the prefix of their names."""
