@@ -107,9 +107,7 @@ static int explain(const zmqnet_result *result, bool is_append, struct zmqnet_di
         return zn_error_set(diag, rc, "%s", why);
     }
     const char *what = zmqnet_error_text(rc);
-    if (rc == ZMQNET_ENEVERSENT)
-        what = "no replica was reached";
-    else if (rc == ZMQNET_EUNKNOWN && !is_append)
+    if (rc == ZMQNET_EUNKNOWN && !is_append)
         what = "the query was not answered";
     return zn_error_set(diag, rc, *cause ? "%s (%s)" : "%s%s", what, cause);
 }

@@ -130,13 +130,12 @@ void zn_operate_put_time(uint64_t time_us, struct zn_text *out)
 static struct zn_span args_of(const struct zmqnet_work_item *item)
 {
     const struct zn_span body = {item->body, item->body_bytes};
-    if (!zn_utf8_valid(body.at, body.n) || !zn_span_is_json(body) ||
-        !zn_span_member(body, "call").at)
+    if (!zn_span_is_json(body) || !zn_span_member(body, "call").at)
         return (struct zn_span){0};
     return zn_span_member(body, "args");
 }
 
-/* Valid JSON may contain line breaks between its values, and DEL and C1 controls in its strings. */
+/* Valid JSON may contain tabs and CRs between values, and DEL and C1 controls in strings. */
 static void put_harmless_json(struct zn_span json, struct zn_text *out)
 {
     const unsigned char *at = (const unsigned char *)json.at;
