@@ -165,6 +165,7 @@ if get_option('tests') and not meson.is_subproject()
     c_args: '-U_GNU_SOURCE',
     link_with: zmqnet_so)
   executable('counter-test', 'tests/programs/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
+  executable('outbox-test', 'tests/programs/outbox/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('planted-test', 'tests/programs/planted/test.c', include_directories: public_inc, link_with: zmqnet_test_so)
   executable('tally-test', 'examples/tally.c', include_directories: public_inc, link_with: zmqnet_test_so)
 

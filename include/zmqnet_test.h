@@ -22,7 +22,8 @@
  * restart.
  *
  * Link with `pkg-config --libs zmqnet-test` INSTEAD OF zmqnet. The test library provides all
- * functions of zmqnet.h, zmqnet_raft.h and zmqnet_txn.h, but they work only inside the callbacks.
+ * functions of zmqnet.h, zmqnet_raft.h and zmqnet_txn.h, and those of zmqnet_service.h for timers
+ * and tasks, but they work only inside the callbacks.
  * It also replaces clock_gettime(), gettimeofday(), time(), getpid(), gethostname() and uname().
  * Each replica has its own virtual clocks, pid and host name, and its own values of TZ, LANG, HOME,
  * USER and HOSTNAME.
@@ -36,7 +37,7 @@
 #ifndef ZMQNET_TEST_H
 #define ZMQNET_TEST_H
 
-#include "zmqnet_raft.h"
+#include "zmqnet_service.h"
 
 #ifdef __cplusplus
 extern "C" {
@@ -104,8 +105,8 @@ struct zmqnet_test {
     const char *(*check_result)(const void *body, size_t body_bytes, const zmqnet_result *result);
     /* The test of the program's previous release, or NULL. The replicas start with that release and
      * go through a rolling upgrade, during which some are rolled back before the new version takes
-     * effect. From `previous`, the test uses `log`, `handler`, and the callbacks from `open` to
-     * `invariant`. */
+     * effect. From `previous`, the test uses `log`, `core`, `handler`, and the callbacks from
+     * `open` to `invariant`. */
     const struct zmqnet_test *previous;
 
     /* ---- for programs that handle messages ---- */
@@ -130,6 +131,10 @@ struct zmqnet_test {
     /* Check the records, through a read-only transaction. Runs at each replica after each
      * transaction, and after each snapshot that the replica loads. May be NULL. */
     const char *(*check_records)(zmqnet_txn *txn);
+    /* As in struct zmqnet_service_options, or NULL. The replicas then run timers, periodic commands
+     * and tasks. A task may block only in zmqnet functions, such as zmqnet_task_wait(). A crash can
+     * end a task there, and `close` then runs although the task has not returned. */
+    const struct zmqnet_core_options *core;
 };
 
 /* Get a directory for the on-disk state of the replica whose callback is running. This is a real

@@ -10,8 +10,6 @@
 #include "os/signals.h"
 #include "os/thread.h"
 
-typedef int task_function(zmqnet_task *task, void *arg);
-
 /* A thread, and the attempt that it runs. The pool's lock protects it. */
 struct runner {
     zmqnet_task task; /* must be the first member */
@@ -20,13 +18,14 @@ struct runner {
     pthread_t thread;
     pthread_cond_t changed;
     uint64_t number; /* of its attempt, or 0 while it is idle */
-    task_function *run;
+    zn_task_function *run;
     bool is_cancelled;
 };
 
 struct zn_task_pool {
     struct zn_service_driver *driver;
-    task_function **functions; /* by number */
+    zn_task_function **functions; /* by number */
+    zn_task_caller *caller;       /* may be NULL */
     zmqnet_raft *raft;
 
     pthread_mutex_t lock;
@@ -78,7 +77,9 @@ static void *run_attempts(void *arg)
             continue;
         }
         zn_mutex_unlock(&pool->lock);
-        int code = runner->run(&runner->task, actor->options->arg);
+        void *log_arg = actor->options->arg;
+        int code = pool->caller ? pool->caller(runner->run, &runner->task, log_arg)
+                                : runner->run(&runner->task, log_arg);
         const struct zn_attempt_outcome outcome = outcome_of(&runner->task, code);
         /* Under the lock, so that this thread is idle by the time its slot is used again. */
         zn_mutex_lock(&pool->lock);
@@ -192,6 +193,11 @@ int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_opt
 }
 
 struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool) { return pool->driver; }
+
+void zn_task_pool_set_caller(struct zn_task_pool *pool, zn_task_caller *caller)
+{
+    pool->caller = caller;
+}
 
 int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_paused,
                         struct zmqnet_diag *diag)

@@ -8,11 +8,17 @@
 
 struct zn_task_pool;
 
+typedef int zn_task_function(zmqnet_task *task, void *arg);
+/* Must call `run`, and return its result. `arg` is the log's. */
+typedef int zn_task_caller(zn_task_function *run, zmqnet_task *task, void *arg);
+
 /* Checks the options, and opens the driver. Returns 0, or the code of `diag`. The pool must be
  * closed in either case. */
 int zn_task_pool_open(struct zn_task_pool **pool, const struct zmqnet_core_options *options,
                       struct zmqnet_diag *diag);
 struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool);
+/* Lets the simulator surround each attempt. Call it before attaching. */
+void zn_task_pool_set_caller(struct zn_task_pool *pool, zn_task_caller *caller);
 /* Attaches the driver, and starts its work. Returns as zn_service_driver_attach() does. */
 int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_paused,
                         struct zmqnet_diag *diag);

@@ -4,6 +4,7 @@
 #include "base/units.h"
 #include "sim/kernel/memory.h"
 #include "sim/user/handler.h"
+#include "sim/user/tasks.h"
 
 #define TICK_US (100 * ZN_MS)
 #define TIMEOUT_MS 3000
@@ -108,5 +109,7 @@ void *sim_user_calls_main(void *arg)
         if (!host->now.terminate)
             sim_wait(host, sim_min(call_us, tick_us));
     }
+    if (host->is_replica)
+        sim_user_tasks_stop(sim_replica_of(host));
     return NULL;
 }

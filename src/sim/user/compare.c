@@ -53,9 +53,9 @@ void sim_request_add(const struct zmqnet_request *request)
 struct sim_bytes sim_request_find(struct zmqnet_id id)
 {
     const struct request *request = last_request;
-    while (request->id.origin != id.origin || request->id.seq != id.seq)
+    while (request && (request->id.origin != id.origin || request->id.seq != id.seq))
         request = request->earlier;
-    return request->body;
+    return request ? request->body : (struct sim_bytes){0}; /* a step of the service core */
 }
 
 static size_t first_difference(struct sim_bytes a, struct sim_bytes b)

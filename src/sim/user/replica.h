@@ -5,6 +5,7 @@
  *   test.c      zmqnet_test_main(), and the subject
  *   calls.c     the thread of a host: entries, queries, messages and ticks
  *   log.c       the callbacks of the log
+ *   tasks.c     timers and tasks
  *   handler.c   the handler, and what the senders of its messages know
  *   compare.c   what the first replica showed after each entry, and whether the others agree
  *   replica.c   the process of a replica, and what surrounds each callback
@@ -51,6 +52,8 @@ struct sim_replica {
     const struct sim_release *release;
     void *state;     /* the program's state, or NULL if the program is closed or has no state */
     zmqnet_txn *txn; /* reads the records of a transactional log, while they are checked */
+
+    struct zn_task_pool *pool; /* NULL unless the test sets `core` */
 
     uint64_t index; /* index of the last entry in the state */
     /* The index of the entry at which the state was last loaded from a snapshot or found on disk,

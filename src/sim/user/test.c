@@ -14,9 +14,10 @@
 #include "sim/user/calls.h"
 #include "sim/user/handler.h"
 #include "sim/user/log.h"
+#include "sim/user/tasks.h"
 
 #define STACK_BYTES (8u << 20) /* as a thread of glibc has */
-#define TEST_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_test, check_records)
+#define TEST_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_test, core)
 #define CALM_US ZN_SECOND
 #define CHECKS_TIMEOUT_US (60 * ZN_SECOND)
 
@@ -63,6 +64,8 @@ static void begin(struct sim_host *host)
 static void opened(struct sim_host *host)
 {
     struct sim_replica *replica = host->is_replica ? sim_replica_of(host) : NULL;
+    if (replica)
+        sim_user_tasks_open(replica);
     if (!replica || !replica->release->test.start)
         return;
     sim_replica_enter(replica, "was running `start`");
@@ -71,8 +74,10 @@ static void opened(struct sim_host *host)
 
 static void closed(struct sim_host *host)
 {
-    if (host->is_replica)
-        sim_replica_close(sim_replica_of(host));
+    if (!host->is_replica)
+        return;
+    sim_user_tasks_close(sim_replica_of(host));
+    sim_replica_close(sim_replica_of(host));
 }
 
 /* Returns a part of the test that has not run yet, or NULL. */
@@ -147,6 +152,10 @@ static const char *add_release(const struct zmqnet_test *given)
     if (test->check_records && !is_transactional)
         return "`check_records` requires a `log` that sets `execute`, because only a service "
                "stores records";
+    if (test->core && !is_transactional)
+        return "`core` requires a `log` that sets `execute`, because timers and tasks are stored "
+               "in "
+               "the records of a service";
     if (test->check_result && !test->log)
         return "`check_result` requires `log`, because it checks the results of appends and "
                "queries";
