@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Only the leader executes a request, so it may decide by its own monotonic clock whether a lock
- * has expired. A reading of that clock means nothing at another replica. So each lock also has the
- * term in which the reading was taken, and a later leader counts from the moment at which it began
- * to lead.
+ * Each lock has a timer, which fires when its time to live has passed by the log's time. That time
+ * jumps if the clocks are set forward. So the timer's command also asks the leader's monotonic
+ * clock, which it may do because only the leader executes a request.
+ *
+ * A reading of that clock means nothing at another replica. So each lock also has the term in which
+ * the reading was taken, and a later leader counts from the moment at which it began to lead.
  */
 #include "locks.h"
 
@@ -34,8 +36,7 @@ struct lock {
 struct locks {
     _Atomic uint64_t term; /* in which this replica leads, or 0. locks_tick() reads it, too */
     uint64_t leading_since_ms;
-    uint64_t job_due_ms;
-    zmqnet_raft *raft;
+    uint64_t job_due_ms; /* belongs to locks_tick() */
     locks_job *job;
     void *job_arg;
     char reply[LINE_MAX_BYTES];
@@ -50,8 +51,6 @@ struct locks *locks_new(locks_job *job, void *job_arg)
     service->job_arg = job_arg;
     return service;
 }
-
-void locks_attach(struct locks *service, zmqnet_raft *raft) { service->raft = raft; }
 
 static uint64_t now_ms(void)
 {
@@ -93,11 +92,30 @@ static void put(zmqnet_txn *txn, const char *key, const void *value, size_t byte
 /* ---- requests ---- */
 
 /* Nobody could renew while there was no leader, so a new leader gives each lock its whole time. */
-static bool has_expired(const struct locks *service, const struct lock *lock)
+static uint64_t time_left_ms(const struct locks *service, const struct lock *lock, uint64_t term)
 {
-    uint64_t since_ms =
-        lock->renewed_term == service->term ? lock->renewed_ms : service->leading_since_ms;
-    return service->term != 0 && now_ms() > since_ms + lock->ttl_ms;
+    if (service->term != term) /* on_leadership() has not run yet */
+        return lock->ttl_ms;
+    uint64_t since_ms = lock->renewed_term == term ? lock->renewed_ms : service->leading_since_ms;
+    uint64_t end_ms = since_ms + lock->ttl_ms + 1; /* the readings are rounded down */
+    uint64_t reading_ms = now_ms();
+    return end_ms > reading_ms ? end_ms - reading_ms : 0;
+}
+
+/* The timer has the key of the lock's record, so it replaces the lock's previous timer. */
+static int expire_after(zmqnet_txn *txn, const char *key, uint64_t delay_ms)
+{
+    char line[LINE_MAX_BYTES];
+    snprintf(line, sizeof line, "expire %s", key + strlen(LOCK_PREFIX));
+    const struct zmqnet_timer timer = {
+        .key = key,
+        .key_bytes = strlen(key),
+        .delay_us = delay_ms * 1000,
+        .command = "expire",
+        .body = line,
+        .body_bytes = strlen(line),
+    };
+    return zmqnet_timer_set(txn, &timer);
 }
 
 static int renew(zmqnet_txn *txn, const char *key, struct lock lock, uint64_t term)
@@ -105,7 +123,7 @@ static int renew(zmqnet_txn *txn, const char *key, struct lock lock, uint64_t te
     lock.renewed_term = term;
     lock.renewed_ms = now_ms();
     put(txn, key, &lock, sizeof lock);
-    return LOCKS_OK;
+    return expire_after(txn, key, lock.ttl_ms);
 }
 
 static void reply_with_token(struct locks *service, struct token token)
@@ -129,16 +147,17 @@ static int acquire(struct locks *service, zmqnet_txn *txn, const char *key, uint
 static int release(zmqnet_txn *txn, const char *key)
 {
     zmqnet_txn_delete(txn, key, strlen(key));
+    zmqnet_timer_cancel(txn, key, strlen(key));
     return LOCKS_OK;
 }
 
-/* The lock may have been renewed since the leader asked for this. */
-static int expire(const struct locks *service, zmqnet_txn *txn, const char *key)
+static int expire(struct locks *service, zmqnet_txn *txn, const char *key, uint64_t term)
 {
     struct lock lock;
     if (!get(txn, key, &lock, sizeof lock))
         return LOCKS_NOT_HELD;
-    return has_expired(service, &lock) ? release(txn, key) : LOCKS_HELD;
+    uint64_t left_ms = time_left_ms(service, &lock, term);
+    return left_ms == 0 ? release(txn, key) : expire_after(txn, key, left_ms);
 }
 
 static int work(struct locks *service, zmqnet_txn *txn)
@@ -162,10 +181,15 @@ static int run_command(struct locks *service, zmqnet_txn *txn, const char *line,
     char name[LOCKS_NAME_MAX], verb[8];
     uint64_t ttl_ms;
     struct token token;
+    if (sscanf(line, "%7s", verb) != 1)
+        return LOCKS_INVALID;
+    int refusal = zmqnet_txn_enter(txn, verb);
+    if (refusal != 0)
+        return refusal;
     if (sscanf(line, "acquire %31s %" SCNu64, name, &ttl_ms) == 2)
         return acquire(service, txn, key_of(name).text, ttl_ms, request);
-    if (sscanf(line, "expire %31s", name) == 1)
-        return expire(service, txn, key_of(name).text);
+    if (strcmp(verb, "expire") == 0 && sscanf(line, "%*s %31s", name) == 1)
+        return expire(service, txn, key_of(name).text, request->term);
     if (sscanf(line, "%7s %31s %" SCNu64 ".%" SCNu64, verb, name, &token.term, &token.index) != 4)
         return LOCKS_INVALID;
 
@@ -227,49 +251,28 @@ static void on_leadership(uint64_t term, void *arg)
     service->leading_since_ms = now_ms();
 }
 
-/* A lock that is still there at the next tick gets another request, whatever the reason. */
-static void ignore_result(const zmqnet_result *result, void *arg)
-{
-    (void)result;
-    (void)arg;
-}
-
-static void request_expiries(struct locks *service, zmqnet_txn *txn)
-{
-    const size_t prefix_bytes = strlen(LOCK_PREFIX);
-    const struct zmqnet_key_range all = {.prefix = LOCK_PREFIX, .prefix_bytes = prefix_bytes};
-    for (struct zmqnet_record record = {0}; zmqnet_txn_next(txn, &all, &record);) {
-        struct lock lock;
-        char line[LINE_MAX_BYTES];
-        memcpy(&lock, record.value, sizeof lock);
-        if (!has_expired(service, &lock))
-            continue;
-        snprintf(line, sizeof line, "expire %.*s", (int)(record.key_bytes - prefix_bytes),
-                 (const char *)record.key + prefix_bytes);
-        (void)!zmqnet_raft_append_async(service->raft, line, strlen(line), NULL, ignore_result,
-                                        NULL);
-    }
-}
-
-static void do_leader_duties(int status, void *arg)
-{
-    struct locks *service = arg;
-    if (status != 0 || service->term == 0)
-        return;
-    request_expiries(service, zmqnet_raft_txn(service->raft));
-    if (now_ms() >= service->job_due_ms) {
-        service->job_due_ms = now_ms() + JOB_PERIOD_MS;
-        service->job(service->term, service->job_arg);
-    }
-}
-
-/* A read runs as a callback of the log, so it may use the records, and needs no mutex. If it is not
- * accepted, the next tick tries again. */
 void locks_tick(struct locks *service)
 {
-    if (service->term != 0)
-        (void)!zmqnet_raft_read_async(service->raft, NULL, do_leader_duties, service);
+    uint64_t term = service->term;
+    if (term == 0 || now_ms() < service->job_due_ms)
+        return;
+    service->job_due_ms = now_ms() + JOB_PERIOD_MS;
+    service->job(term, service->job_arg);
 }
+
+/* Only its timer may call `expire`. The other commands are declared to get their metrics. */
+static const struct zmqnet_function functions[] = {
+    {.name = "acquire"},
+    {.name = "renew"},
+    {.name = "release"},
+    {.name = "work"},
+    {.name = "expire", .is_internal = true},
+};
+
+const struct zmqnet_core_options locks_core = {
+    .functions = functions,
+    .functions_n = sizeof functions / sizeof *functions,
+};
 
 const struct zmqnet_raft_options locks_callbacks = {
     .program = "locks",

@@ -9,12 +9,12 @@
  *     query      holder NAME            replies TOKEN, unless the lock is free
  *
  * A token is the term and the index of the transaction that has acquired the lock, as in "3.17".
- * Later holders have higher ones. The leader appends `expire NAME` by itself.
+ * Later holders have higher ones. A timer calls `expire NAME`, which clients cannot call.
  */
 #ifndef LOCKS_H
 #define LOCKS_H
 
-#include <zmqnet_raft.h>
+#include <zmqnet_service.h>
 
 #define LOCKS_NAME_MAX 32
 #define LOCKS_TTL_MAX_MS 3600000
@@ -27,12 +27,11 @@ typedef void locks_job(uint64_t term, void *arg);
 
 /* Their `arg` is the service. */
 extern const struct zmqnet_raft_options locks_callbacks;
+extern const struct zmqnet_core_options locks_core;
 
 /* Free it with free(). NULL: no memory. */
 struct locks *locks_new(locks_job *job, void *job_arg);
-/* Before the node starts. */
-void locks_attach(struct locks *service, zmqnet_raft *raft);
-/* Call it about ten times a second. Any thread. */
+/* Runs the job if it is due. Call it about ten times a second, from one thread. */
 void locks_tick(struct locks *service);
 
 #endif

@@ -35,38 +35,28 @@ int main(int argc, char **argv)
     sigaddset(&stop_signals, SIGTERM);
     sigprocmask(SIG_BLOCK, &stop_signals, NULL);
 
-    struct locks *service = locks_new(print_job, argv[2]);
-    const struct zmqnet_options options = {
-        .name = argv[2], .on_reload = zmqnet_reload_file, .reload_arg = argv[1]};
+    struct locks *locks = locks_new(print_job, argv[2]);
+    const struct zmqnet_options node = {.name = argv[2]};
+    const struct zmqnet_service_options options = {
+        .peers = argv[1], .node = &node, .core = &locks_core};
     struct zmqnet_raft_options log = locks_callbacks;
     log.data_dir = argv[3];
     log.on_event = on_event;
-    log.arg = service;
-    log.clients = true;
+    log.arg = locks;
 
     struct zmqnet_diag diag = {0};
-    zmqnet_peers *peers = NULL;
-    zmqnet_node *node = NULL;
-    zmqnet_raft *raft = NULL;
-    int rc = service ? zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) : ZMQNET_ENOMEM;
+    zmqnet_service *service = NULL;
+    int rc = locks ? zmqnet_service_open(&service, &log, &options, &diag) : ZMQNET_ENOMEM;
     if (rc == 0)
-        rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
-    if (rc == 0)
-        rc = zmqnet_raft_open(&raft, node, &log, &diag);
-    if (rc == 0) {
-        locks_attach(service, raft);
-        rc = zmqnet_start(node);
-    }
+        rc = zmqnet_start(service->node);
     if (rc != 0)
         fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
 
     const struct timespec tick = {.tv_nsec = 100 * 1000 * 1000};
     while (rc == 0 && sigtimedwait(&stop_signals, NULL, &tick) < 0)
-        locks_tick(service);
+        locks_tick(locks);
 
-    zmqnet_raft_close(&raft);
-    zmqnet_close(&node);
-    zmqnet_peers_free(&peers);
-    free(service);
+    zmqnet_service_close(&service);
+    free(locks);
     return rc == 0 ? 0 : 1;
 }

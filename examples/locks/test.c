@@ -67,6 +67,10 @@ static void observe(zmqnet_txn *txn, const char *line, const char *reply)
         sscanf(reply, "%" SCNu64 ".%" SCNu64, &lock->token.term, &lock->token.index);
         require(is_below(lock->previous, lock->token), "a fencing token does not grow");
     } else if (strcmp(verb, "expire") == 0) {
+        char lock_key[32];
+        int n = snprintf(lock_key, sizeof lock_key, "lock/n%u", name);
+        if (zmqnet_txn_get(txn, lock_key, (size_t)n, NULL))
+            return; /* the timer was early, and has been set again */
         require(now_us - lock->renewed_us >= lock->ttl_us * (100 - DRIFT_PERCENT_MAX) / 100,
                 "a lock expires before its time to live has passed");
         lock->is_held = false;
@@ -116,12 +120,6 @@ static void *open_service(void)
     return locks_new(job, (void *)++processes);
 }
 
-static void start(void *service, zmqnet_node *node, zmqnet_raft *raft)
-{
-    (void)node;
-    locks_attach(service, raft);
-}
-
 static void tick(void *service) { locks_tick(service); }
 
 /* From the holder of a lock, or from one that has lost it without noticing. */
@@ -150,13 +148,13 @@ int main(int argc, char **argv)
     log.execute = execute;
     const struct zmqnet_test test = {
         .open = open_service,
-        .start = start,
         .tick = tick,
         .close = free,
         .invariant = invariant,
         .log = &log,
         .entry = random_entry,
         .query = random_query,
+        .core = &locks_core,
     };
     return zmqnet_test_main(argc, argv, &test);
 }

@@ -11,6 +11,7 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 HELD, NOT_HELD = 2, 3  # enum locks_code
+INTERNAL = 403
 
 
 def start(mesh, program, name):
@@ -63,6 +64,7 @@ def test_lock_outlives_the_leader_and_then_expires():
             30,
             "another one runs the job",
         )
+        assert append(mesh, other, "expire lasting")[0] == INTERNAL
         assert append(mesh, other, "acquire lasting 300")[0] == HELD
         assert append(mesh, other, f"work lasting {lasting}") == (0, "1")
 
