@@ -839,12 +839,56 @@ static void draw_failing_snapshots(struct sim_plan *plan, struct zn_rand *r)
     add_step(plan, r, recipe, below(r, plan->members), 9000, 0);
 }
 
+/* The faults that the rules of the core are about. */
+static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint32_t at_ms)
+{
+    switch (below(r, 6)) {
+    case 0: /* all clocks visit the future */
+        add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms - 2000, 0, PICK(r, 5, 100000));
+        add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms + below(r, 1000), 0, 0);
+        break;
+    case 1: /* steps fail, and the leader stays */
+        add_exact(plan, SIM_DO_SCARCE_MEMORY, SIM_TARGET_ALL, at_ms, 2000, PICK(r, 2, 16));
+        break;
+    case 2:
+    case 3: {
+        enum sim_action action =
+            PICK(r, SIM_DO_TERMINATE, SIM_DO_TERMINATE, SIM_DO_KILL, SIM_DO_PARTITION);
+        for (uint32_t i = 0; i < 3; i++)
+            add_step(plan, r, action, SIM_TARGET_LEADER, at_ms + 3500 * i, below(r, 2000));
+        break;
+    }
+    default: break;
+    }
+}
+
+static void use_core(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->core = 1;
+    plan->work_batch = PICK(r, 0, 1, 1, 2, 3);
+    plan->keys_max = PICK(r, 0, 0, 2, 4);
+    plan->periodic_ms = PICK(r, 0, 0, 0, 300, 2000); /* it wakes the scheduler too */
+    uint32_t at_ms = 3000 + below(r, 4000);
+    if (one_in(r, 2))
+        plan->quiet_from_ms = at_ms;
+    draw_faults_for_core(plan, r, at_ms);
+}
+
+static void draw_timers_and_tasks(struct sim_plan *plan, struct zn_rand *r)
+{
+    make_transactional(plan);
+    plan->shard_replicas = 0;
+    plan->logs = 1;
+    use_core(plan, r);
+}
+
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)
 {
     static void (*const scenarios[])(struct sim_plan *, struct zn_rand *) = {
         draw_idle_shard_move,
         draw_overtaken_snapshot,
         draw_churn,
+        draw_timers_and_tasks,
         draw_growing_state,
         draw_snapshots_in_transactions,
         draw_slow_shard_move,
@@ -852,6 +896,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_running_source,
         draw_crashes_in_writes,
         draw_many_records,
+        draw_timers_and_tasks,
         draw_sharded_recipe,
         draw_crowded_links,
         draw_retries,
@@ -859,6 +904,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_damaged_files,
         draw_snapshots_in_transactions, /* twice, because other seeds rarely get there */
         draw_small_disks,
+        draw_timers_and_tasks,
         draw_failing_snapshots,
         draw_interrupted_transfer,
         draw_running_source,
@@ -986,29 +1032,6 @@ void sim_swarm_draw_program_kind(struct sim_plan *plan)
     take_if_steps_fit(plan, &candidate);
 }
 
-/* The faults that the rules of the core are about. */
-static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint32_t at_ms)
-{
-    switch (below(r, 6)) {
-    case 0: /* all clocks visit the future */
-        add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms - 2000, 0, PICK(r, 5, 100000));
-        add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms + below(r, 1000), 0, 0);
-        break;
-    case 1: /* steps fail, and the leader stays */
-        add_exact(plan, SIM_DO_SCARCE_MEMORY, SIM_TARGET_ALL, at_ms, 2000, PICK(r, 2, 16));
-        break;
-    case 2:
-    case 3: {
-        enum sim_action action =
-            PICK(r, SIM_DO_TERMINATE, SIM_DO_TERMINATE, SIM_DO_KILL, SIM_DO_PARTITION);
-        for (uint32_t i = 0; i < 3; i++)
-            add_step(plan, r, action, SIM_TARGET_LEADER, at_ms + 3500 * i, below(r, 2000));
-        break;
-    }
-    default: break;
-    }
-}
-
 void sim_swarm_draw_core(struct sim_plan *plan)
 {
     struct zn_rand r;
@@ -1016,14 +1039,7 @@ void sim_swarm_draw_core(struct sim_plan *plan)
     if (plan->core || !sim_plan_is_transactional(plan) || plan->shard_replicas > 0 ||
         plan->fills_records || one_in(&r, 4))
         return;
-    plan->core = 1;
-    plan->work_batch = PICK(&r, 0, 1, 1, 2, 3);
-    plan->keys_max = PICK(&r, 0, 0, 2, 4);
-    plan->periodic_ms = PICK(&r, 0, 0, 0, 300, 2000); /* it wakes the scheduler too */
-    uint32_t at_ms = 3000 + below(&r, 4000);
-    if (one_in(&r, 2))
-        plan->quiet_from_ms = at_ms;
-    draw_faults_for_core(plan, &r, at_ms);
+    use_core(plan, &r);
 }
 
 void sim_swarm_draw_runner(struct sim_plan *plan)
