@@ -18,7 +18,7 @@
 
 #define DELAY_MAX_US (4 * ZN_SECOND)
 #define SHORT_TIMEOUT_MS 1000
-#define LONG_MS_MAX 7000 /* longer than a drain waits */
+#define LONG_MS_MAX 9000 /* longer than a drain waits */
 #define KEY_AGE_US (2 * ZN_SECOND)
 #define CALL_US (150 * ZN_MS) /* the mean time between two calls of sim_work_main() in a cluster */
 #define IDLE_US (2 * ZN_SECOND)
