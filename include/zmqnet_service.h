@@ -33,10 +33,12 @@ extern "C" {
  * KEY_REUSED  the call's idempotency key belongs to another call
  * NOT_YET     only another release can run the call. A timer or a task then waits, without counting
  *             a failure, and the outcome is not stored under an idempotency key
- * ZMQNET_CODE_MAX counts as a failure, like a negative value, and not as a refusal. */
+ * FAILED      the call has failed. Like a negative value, this code and the higher ones do not count
+ *             as refusals: a timer is retried, and the outcome is not stored under a key */
 #define ZMQNET_CODE_INTERNAL 403
 #define ZMQNET_CODE_KEY_REUSED 422
 #define ZMQNET_CODE_NOT_YET 501
+#define ZMQNET_CODE_FAILED 65532
 
 #define ZMQNET_FUNCTIONS_MAX 1024
 #define ZMQNET_TASK_ID_BYTES 37 /* a UUID, and a NUL */

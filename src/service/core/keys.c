@@ -61,7 +61,7 @@ bool zn_keys_parse(struct zn_key_outcome *outcome, struct zn_slice key, struct z
     uint64_t code;
     *outcome = (struct zn_key_outcome){.key = key, .reply = value};
     if (!zn_slice_take_field(&header, &outcome->time_us) || !zn_slice_take_field(&header, &code) ||
-        code >= ZMQNET_CODE_MAX)
+        code >= ZMQNET_CODE_FAILED)
         return false;
     outcome->code = (int)code;
     while (header.n > 0) {

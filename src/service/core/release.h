@@ -69,7 +69,7 @@ static inline uint32_t zn_release_number(const struct zn_release *release,
 }
 
 /* Returns whether the result of a callback means that it has failed, as opposed to refused. */
-static inline bool zn_code_is_failure(int code) { return code < 0 || code == ZMQNET_CODE_MAX; }
+static inline bool zn_code_is_failure(int code) { return code < 0 || code >= ZMQNET_CODE_FAILED; }
 
 /* Counts a run that has ended with this code. A run that waits for a release is not counted. */
 void zn_function_count(struct zn_function *function, int code, uint64_t duration_us);

@@ -545,7 +545,7 @@ static json_t *put_key(struct request *r)
     struct zn_key_outcome outcome = {
         .key = text_member(r, "key"),
         .time_us = number_member(r, "time_us", ZN_WORK_TIME_MAX_US),
-        .code = (int)number_member(r, "code", ZMQNET_CODE_MAX - 1),
+        .code = (int)number_member(r, "code", ZMQNET_CODE_FAILED - 1),
         .reply = text_member(r, "reply"),
     };
     struct zn_fingerprints *fingerprints = &outcome.fingerprints;

@@ -193,7 +193,7 @@ static void time_out(struct zn_scheduler *s, struct zn_attempt *a)
         set_order(s, a, true);
     a->interruption = TIMED_OUT;
     state_of(s, a)->overdue_n++;
-    zn_function_count(a->function, ZMQNET_CODE_MAX, s->facts.now_us - a->started_us);
+    zn_function_count(a->function, ZMQNET_CODE_FAILED, s->facts.now_us - a->started_us);
 }
 
 static const struct zn_attempt_outcome cancellation = {.result = ZN_ATTEMPT_CANCELLED};
@@ -304,7 +304,7 @@ void zn_scheduler_finish(struct zn_scheduler *s, uint64_t number, uint64_t now_u
     } else {
         set_outcome(s, a, outcome);
         if (is_done || is_failure)
-            zn_function_count(a->function, is_done ? 0 : ZMQNET_CODE_MAX, now_us - a->started_us);
+            zn_function_count(a->function, is_done ? 0 : ZMQNET_CODE_FAILED, now_us - a->started_us);
     }
 }
 
