@@ -27,6 +27,7 @@ struct observed_lock {
 
 static struct {
     struct observed_lock hints[NAMES]; /* as last executed; only to choose tokens for requests */
+    uint64_t leader_term, leading_since_us; /* of the latest leader */
     uint64_t job_term;
     uintptr_t job_process;
     const char *wrong;
@@ -44,7 +45,7 @@ static void require(bool holds, const char *wrong)
 }
 
 /* A request that has succeeded. */
-static void observe(zmqnet_txn *txn, const char *line, const char *reply)
+static void observe(zmqnet_txn *txn, uint64_t term, const char *line, const char *reply)
 {
     char verb[8];
     unsigned name;
@@ -71,8 +72,11 @@ static void observe(zmqnet_txn *txn, const char *line, const char *reply)
         int n = snprintf(lock_key, sizeof lock_key, "lock/n%u", name);
         if (zmqnet_txn_get(txn, lock_key, (size_t)n, NULL))
             return; /* the timer was early, and has been set again */
-        require(now_us - lock->renewed_us >= lock->ttl_us * (100 - DRIFT_PERCENT_MAX) / 100,
+        uint64_t least_us = lock->ttl_us * (100 - DRIFT_PERCENT_MAX) / 100;
+        require(now_us - lock->renewed_us >= least_us,
                 "a lock expires before its time to live has passed");
+        require(term != observer.leader_term || now_us - observer.leading_since_us >= least_us,
+                "a new leader does not give a lock its whole time to live");
         lock->is_held = false;
     } else {
         require(lock->is_held && !is_below(token, lock->token),
@@ -92,7 +96,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     snprintf(line, sizeof line, "%.*s", (int)request->body_bytes, (const char *)request->body);
     snprintf(text, sizeof text, "%.*s", (int)*reply_bytes, (const char *)*reply);
     if (code == LOCKS_OK)
-        observe(txn, line, text);
+        observe(txn, request->term, line, text);
     return code;
 }
 
@@ -106,6 +110,15 @@ static void job(uint64_t term, void *process)
             "two replicas run the job in one term");
     observer.job_term = term;
     observer.job_process = (uintptr_t)process;
+}
+
+static void on_leadership(uint64_t term, void *service)
+{
+    if (term > observer.leader_term) {
+        observer.leader_term = term;
+        observer.leading_since_us = zmqnet_test_now_us();
+    }
+    locks_callbacks.on_leadership(term, service);
 }
 
 static const char *invariant(void *service)
@@ -146,6 +159,7 @@ int main(int argc, char **argv)
 {
     struct zmqnet_raft_options log = locks_callbacks;
     log.execute = execute;
+    log.on_leadership = on_leadership;
     const struct zmqnet_test test = {
         .open = open_service,
         .tick = tick,
