@@ -46,6 +46,11 @@ executable('log_watch', 'log/log_watch.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
+executable('service_timers', 'services/service_timers.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']],
+  dependencies: threads_dep)
+
 executable('log_shards', 'log/log_shards.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']],
