@@ -70,6 +70,12 @@ def test_the_guide_to_state_machines_in_c_works(reader):
 
 
 @pytest.mark.limit(120)
+def test_the_guide_to_timers_in_c_works(reader):
+    with reader:
+        reader.follow("guides/timers-and-tasks-c.md")
+
+
+@pytest.mark.limit(120)
 def test_the_guide_to_state_machines_in_python_works(reader):
     with reader:
         reader.follow("guides/state-machine-python.md")

@@ -16,7 +16,7 @@ SOURCES = [
 LIMITS = "".join(path.read_text() for path in SOURCES)
 HEADER = "".join(
     (env.ROOT / "include" / name).read_text()
-    for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h")
+    for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h", "zmqnet_service.h")
 )
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
@@ -41,6 +41,16 @@ ROWS = {
     "logs of a node": "ZN_RAFT_LOGS_MAX",
     "problems in a health report": "ZN_HEALTH_PROBLEMS_MAX",
     "logs in a data directory, open or not": "ZN_DATADIR_LOGS_MAX",
+    "name of a function": "ZN_FUNCTION_NAME_MAX B",
+    "functions of a service": "ZMQNET_FUNCTIONS_MAX",
+    "key of a timer, or an idempotency key": "ZN_WORK_KEY_MAX B",
+    "body of a timer or a task": "ZN_WORK_BODY_MAX B",
+    "characters in the error of an attempt": "ZN_WORK_ERROR_MAX",
+    "failed attempts of an item": "ZN_WORK_ATTEMPTS, ZN_WORK_ATTEMPTS_MAX",
+    "lost attempts of an item in a row": "ZN_LOSSES_OF_CULPRIT",
+    "running attempts of one task": "ZN_TASK_CONCURRENCY, ZN_TASK_CONCURRENCY_MAX",
+    "running attempts of all tasks": "ZN_TASKS_RUNNING_MAX",
+    "errors of attempts beyond the size limit of the store": "ZN_CORE_RESERVE_BYTES B",
     "replicas that store a log": "ZN_RAFT_MEMBERS_MAX",
     "size of an entry": "ZMQNET_ENTRY_MAX B",
     "size of the reply to an entry": "ZMQNET_ENTRY_MAX B",
@@ -272,6 +282,16 @@ def test_the_page_states_the_totals_for_many_shards():
     }
 
 
+def test_the_page_states_the_limits_of_timers_and_idempotency_keys():
+    limits = dict(re.findall(r"\.(\w+) = ([^,]+),", LIMITS))
+    assert (limits["backoff_max_us"], limits["key_age_us"]) == ("ZN_HOUR", "24 * ZN_HOUR")
+    assert "is at most an hour. An idempotency key is kept for 24 hours" in PROSE
+    mib = number("size", {"size": limits["keys_bytes_max"]}) >> 20
+    assert f"Beyond {limits['keys_max']} keys, or {mib} MiB" in PROSE
+    assert defined()["ZN_WORK_TIME_MAX_US"] == "((UINT64_C(1) << 53) - 1)"
+    assert f"due before the year {time.gmtime(2**53 // 10**6).tm_year}" in PROSE
+
+
 def test_the_limits_of_services_are_those_of_both_packages():
     def constant(module, name, languages=("python", "node")):
         paths = {
@@ -294,14 +314,6 @@ def test_the_limits_of_services_are_those_of_both_packages():
         constant("executor", "TIMER_SECONDS", ["python"]),
         constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000,
     }
-    (attempts,) = {
-        constant("methods", "ATTEMPTS_MAX", ["python"]),
-        constant("work", "ATTEMPTS_MAX", ["node"]),
-    }
-    concurrency = constant("methods", "CONCURRENCY_MAX", ["python"])
-    assert (
-        f"concurrency: whole(1, {concurrency})" in (env.ROOT / "sdk/node/arguments.js").read_text()
-    )
     section = PAGE.partition("\n## A service in Python or Node.js")[2].partition("\n## ")[0]
     assert re.findall(r"^\| .+? \| (.*\d.*) \| .* \|$", section, re.M) == [
         as_documented("ZMQNET_RECORD_VALUE_MAX B"),
@@ -314,16 +326,8 @@ def test_the_limits_of_services_are_those_of_both_packages():
         f"{constant('values', 'COLLISION_SECONDS_MAX', ['python']):g} s",
         f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s",
         f"{timer_seconds:g} s",
-        f"{constant('work', 'CALL_BYTES_MAX') >> 10} KiB",
-        f"{constant('idempotency', 'KEY_MAX', ['python'])} characters",
-        f"the year {time.gmtime(2**53 // 10**6).tm_year}",
-        f"{constant('work', 'TIMER_ATTEMPTS')}",
-        f"its `attempts`, at most {attempts:,}",
-        f"{constant('work', 'LOSSES_MAX')}",
-        f"its `concurrency`, at most {concurrency:,}",
-        f"{constant('tasks', 'ABANDONED_MAX', ['python'])}",
+        f"{constant('methods', 'KEY_MAX', ['python'])} characters",
         f"{constant('catalog', 'BATCH_RECORDS_MAX'):,}, or {1000 * seconds('catalog', 'BATCH'):g} ms of work",
-        f"{constant('idempotency', 'KEYS_MAX'):,}, or {constant('idempotency', 'BYTES_MAX') >> 20} MiB of records",
         f"{constant('definition', 'SCHEMA_BYTES_MAX') >> 10} KiB",
     ]
     assert (
