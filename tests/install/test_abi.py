@@ -143,7 +143,7 @@ def test_http_library_refuses_another_release(tmp_path):
 def test_only_small_values_never_grow():
     names = {
         struct["name"]
-        for header in ("zmqnet.h", "zmqnet_raft.h")
+        for header in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_service.h")
         for struct in abi.STRUCT.finditer((INCLUDE / header).read_text())
     }
     assert names - abi.growable() == {
@@ -151,13 +151,19 @@ def test_only_small_values_never_grow():
         for name in (
             "backup_schedule",
             "connection",
+            "core_options",
             "diag",
+            "function",
+            "function_status",
             "id",
             "item",
+            "operator",
             "position",
             "raft_shards",
             "retry_token",
+            "timer",
             "timing",
+            "work_selection",
         )
     }
 

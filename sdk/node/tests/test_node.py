@@ -172,6 +172,21 @@ LEFT_OUT = {
     ],
     "openBackup() stands for it": [r"backup\..*"],
     "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
+    "the definition of a service, and the context of its calls, stand for it": [
+        r"(core_options|function|task|timer)\..*",
+        "(raft_call|query).authority",
+        "timer_set",
+        "timer_cancel",
+        "task_enqueue",
+        "task_wait",
+        "txn_enter",
+        "txn_is_repeat",
+    ],
+    "the command `zmqnet` does this": [
+        "service_(list|retry|discard)_work",
+        "service_reset_clock",
+        r"(operator|work_selection|work_item)\..*",
+    ],
     "it is part of a string": ["id.*", "retry_token.*", "diag.*"],
 }
 

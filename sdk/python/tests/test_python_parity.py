@@ -112,6 +112,12 @@ COUNTERPARTS = {
     "open(peers)": "service_options.peers",
     "open(http)": "service_options.http",
     "open(http_token)": "service_options.http_token",
+    "open(paused)": "service_options.core",
+    "set_timer": "timer_set",
+    "cancel_timer": "timer_cancel",
+    "enqueue": "task_enqueue",
+    "command(internal)": "txn_enter",
+    "Task.call": "raft_call.authority",
     "open_backup": "backup_open backup_close",
     "Watch.close": "raft_cancel_query raft_call.cancel_id",
     "counter_text": "counter_text",
@@ -135,6 +141,9 @@ COUNTERPARTS = {
 # The package's README.md says the same to users.
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
+    "txn_is_repeat": "a service looks up the idempotency key of each call by itself",
+    "task_wait": "a task is interrupted or cancelled, so it need not ask",
+    "service_list_work service_retry_work service_discard_work service_reset_clock": "the command `zmqnet` does this",
     "raft_txn": "a service reads its records only in queries",
     "raft_copy_reply": "the package keeps a reply alive for as long as the library needs it",
     "observe callbacks.logger callbacks.log_level callbacks.on_event callbacks.on_close": "for C libraries; the HTTP server is the only user, and a program has `on_event` and `logging`",

@@ -20,6 +20,10 @@ VERBS = [
     "bench",
     "check",
     "backup",
+    "work",
+    "retry",
+    "discard",
+    "reset-clock",
     "completion",
     "version",
     "help",
@@ -148,6 +152,7 @@ def test_completion_offers_verbs_options_and_values():
     assert completed("bash", "send", "--quorum", "=", "maj") == ["majority"]
     assert completed("bash", "send", "--quorum", "=") == ["all", "majority"]
     assert completed("bash", "query", "--w") == ["--watch"]
+    assert completed("bash", "discard", "--state", "f") == ["failing", "future"]
     assert not completed("bash", "-p", "pe")  # a file
     for shell in "zsh", "fish":
         assert "zmqnet completion words -- " in zmqnet("completion", shell).out

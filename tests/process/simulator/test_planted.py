@@ -73,3 +73,13 @@ def test_a_run_fails_if_a_check_never_ran(tmp_path):
     done = run_plan("")
     assert done.code == 1 and "progress: `invariant` never ran" in done.out, done
     assert run_plan(re.search("add the step `(.*)`", done.out)[1] + "\n").code == 0
+
+
+@pytest.mark.limit(120)
+def test_the_simulator_runs_timers_and_repeats_tasks():
+    def outbox(*args):
+        argv = env.BUILD / "outbox-test", *args, "random", "--seeds", "30", "--first"
+        return subprocess.run(argv, env=env.clean(), stdout=subprocess.PIPE, text=True, check=False)
+
+    assert (done := outbox()).returncode == 0, done.stdout
+    assert re.search('"shipped .*": a step has run twice', outbox("--no-key").stdout)
