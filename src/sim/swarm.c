@@ -847,8 +847,10 @@ static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint3
         add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms - 2000, 0, PICK(r, 5, 100000));
         add_exact(plan, SIM_DO_CLOCK_AHEAD, SIM_TARGET_ALL, at_ms + below(r, 1000), 0, 0);
         break;
-    case 1: /* steps fail, and the leader stays */
-        add_exact(plan, SIM_DO_SCARCE_MEMORY, SIM_TARGET_ALL, at_ms, 2000, PICK(r, 2, 16));
+    case 1: /* Steps fail until the last task has ended, and nothing else wakes the scheduler. */
+        add_exact(plan, SIM_DO_SCARCE_MEMORY, SIM_TARGET_ALL, at_ms, 12000, PICK(r, 8, 16, 32));
+        plan->quiet_from_ms = at_ms;
+        plan->periodic_ms = 0;
         break;
     case 2:
     case 3: {
