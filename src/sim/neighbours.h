@@ -24,8 +24,8 @@ void sim_neighbours_slow_query(const struct sim_host *via);
  * each kind in its own workload (workload.h). Fails the run if more than half of the flood's calls
  * run before that, because the flood has then starved the other callers. */
 void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries);
-/* Ends the flood. In a mesh with keys, the key of "batch" must have lost its right, and none of that
- * client's waiting calls may run. */
+/* Ends the flood. In a mesh with keys, "batch" must have lost the right for its calls, and none of
+ * its waiting calls may run. */
 void sim_neighbours_end_flood(void);
 /* Clients that share one key send more appends than the log can apply before they time out. Checks
  * that an append which is not applied ends with a definite refusal, and not with an unknown
