@@ -4,6 +4,7 @@
 #include <sodium.h>
 
 #include "base/simulation.h"
+#include "zmqnet_service.h"
 
 /* The keys that one call evicts or sweeps beyond those that it must. So the first call after a
  * quiet day is not slow. */

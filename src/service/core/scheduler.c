@@ -304,7 +304,8 @@ void zn_scheduler_finish(struct zn_scheduler *s, uint64_t number, uint64_t now_u
     } else {
         set_outcome(s, a, outcome);
         if (is_done || is_failure)
-            zn_function_count(a->function, is_done ? 0 : ZMQNET_CODE_FAILED, now_us - a->started_us);
+            zn_function_count(a->function, is_done ? 0 : ZMQNET_CODE_FAILED,
+                              now_us - a->started_us);
     }
 }
 
