@@ -5,6 +5,9 @@ import { MeshError, brief } from "./errors.js";
 
 export const LEVELS = ["debug", "info", "warn", "error"]; // enum zmqnet_level
 export const QUORUMS = { all: 0, majority: -1 }; // ZMQNET_QUORUM_...
+export const AUTHORITIES = { ordinary: 0, task: 1, operator: 2, timer: 3 }; // enum zmqnet_authority
+/* The option of append() and read() that gives a call one of these. It is not public. */
+export const AUTHORITY = Symbol("authority");
 const TEXT_BYTES_MAX = 4095; // PATH_MAX, for which the addon has room
 
 const isText = (value) =>
@@ -34,11 +37,13 @@ export class Shards {
     }
 }
 
-/* For services only: the `state` of a transactional log. The functions get the request or query,
- * and then the handle and the number of the log for the addon's transaction functions. */
+/* For services only: the `state` of a transactional log, which uses the service core. `execute` and
+ * `query` get the request or query, and then the handle and the number of the log for the addon.
+ * `runner` is the Runner of the tasks. */
 export class Transactions {
-    constructor(execute, query, recordsBytesMax) {
-        Object.assign(this, { execute, query, recordsBytesMax });
+    constructor({ execute, query, nextTime, runner, functions, isPaused, recordsBytesMax }) {
+        Object.assign(this, { execute, query, nextTime, runner });
+        this.options = { isTransactional: true, functions, isPaused, recordsBytesMax };
     }
 }
 
@@ -131,6 +136,7 @@ const RULES = {
 /* A backup may take longer than any call. */
 export const BACKUP_RULES = { ...RULES, timeout: whole(1, 2 ** 32 - 1, "milliseconds") };
 
+const NAMES = [(value) => Array.isArray(value) && value.every(isText), "an array of strings"];
 const FUNCTIONS = [isPlain, "a plain object with functions"];
 
 /* Of service(), table(), index(), open() and using(). */
@@ -142,7 +148,8 @@ export const SERVICE_RULES = {
     queries: FUNCTIONS,
     migrations: FUNCTIONS,
     tasks: FUNCTIONS,
-    periodic: [isPlain, "a plain object with the interval of each periodic command"],
+    periodic: [isPlain, "a plain object with the schedule of each periodic command"],
+    internal: NAMES,
     paused: FLAG,
     ignoreFailures: FLAG,
     time: [(value) => types.isDate(value) && value.getTime() >= 0, "a Date from 1970 on"],
@@ -168,6 +175,26 @@ export const TASK_RULES = {
     timeout: whole(1, 86400000, "milliseconds"),
     concurrency: whole(1, 1000),
     attempts: whole(1, 1000),
+    rate: [
+        (value) => typeof value === "number" && 1 / 86400 <= value && value <= 1e6,
+        "a number of starts per second, from one a day to a million",
+    ],
+};
+
+export const PERIODIC_RULES = {
+    every: [(value) => typeof value === "number", "a number of milliseconds"],
+    cron: TEXT,
+    timezone: TEXT,
+    internal: FLAG,
+};
+
+const STATES = ["failing", "suspended", "pending", "running", "future", "any"];
+
+export const OPERATOR_RULES = {
+    ids: [(value) => Array.isArray(value) && value.every((id) => typeof id === "string"), NAMES[1]],
+    call: [(value) => isText(value) && value !== "", "the name of a command or a task"],
+    all: FLAG,
+    state: [(value) => STATES.includes(value), `one of ${STATES.join(", ")}`],
 };
 
 function check(name, value, rules = RULES) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The library's errors as exceptions, and as lines on standard error. */
 import { writeSync } from "node:fs";
-import { format, inspect } from "node:util";
+import { format, inspect, types } from "node:util";
 import { isMainThread } from "node:worker_threads";
 import { addon } from "./addon.cjs";
 
@@ -66,6 +66,24 @@ export class Failed extends MeshError {}
 
 export class Stop extends Error {
     name = "Stop";
+}
+
+export class Retry extends Error {
+    name = "Retry";
+
+    constructor(after, text = "") {
+        const isDelay = typeof after === "number" && after >= 0 && after < Infinity;
+        if (!isDelay && !(types.isDate(after) && !Number.isNaN(after.getTime())))
+            throw new TypeError(
+                `Retry needs a Date or a delay of at least 0 milliseconds, not ${brief(after)}`,
+            );
+        super(text || (isDelay ? `after ${after / 1000} s` : `at ${after.toISOString()}`));
+        this.after = after;
+    }
+}
+
+export class PermanentFailure extends Error {
+    name = "PermanentFailure";
 }
 
 const CLASSES = {

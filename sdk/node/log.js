@@ -157,9 +157,9 @@ export class Log {
             hasQuery: this.#methods.query !== undefined,
             hasSync: this.#methods.sync !== undefined,
             isSharded: this.#state instanceof Shards,
-            isTransactional: this.#state instanceof Transactions,
-            recordsBytesMax: this.#state.recordsBytesMax,
+            ...(this.#state instanceof Transactions && this.#state.options),
         });
+        if (this.#state instanceof Transactions) this.#state.runner.attach(native, this.number);
     }
 
     /* Once its node has started. Until then the program may try again with the same state. */
@@ -220,6 +220,14 @@ export class Log {
 
     execute(request) {
         return this.#state.execute(request, this.#native, this.number);
+    }
+
+    nextTime(question) {
+        return this.#state.nextTime(question);
+    }
+
+    wake() {
+        this.#state.runner.wake();
     }
 
     query(query) {

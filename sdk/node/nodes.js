@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { addon } from "./addon.cjs";
 import {
+    AUTHORITY,
     BACKUP_RULES,
     LEVELS,
     QUORUMS,
@@ -212,7 +213,7 @@ class MeshNode extends EventEmitter {
         const options = this.#options(given, APPEND_OPTIONS);
         const body = toBytes(entry, "the entry");
         const shardKey = copyKey(options);
-        const { log } = options;
+        const { log, [AUTHORITY]: authority } = options;
         const own = shardKey ? undefined : this.#logs.find(({ name }) => name === log);
         options.bytes = body.length;
         const retryToken = options.retry?.receipt?.retryToken;
@@ -220,8 +221,19 @@ class MeshNode extends EventEmitter {
         const mayGather = this.#name === undefined && !retryToken && body.length <= ENTRY_MAX;
         const start = (native, call, left) => {
             if (mayGather && this.#handle.gathersAppend())
-                addon.gatherAppend(native, call, left, body, log, shardKey);
-            else addon.append(native, call, left, body, log, shardKey, retryToken, own?.number);
+                addon.gatherAppend(native, call, left, authority, body, log, shardKey);
+            else
+                addon.append(
+                    native,
+                    call,
+                    left,
+                    authority,
+                    body,
+                    log,
+                    shardKey,
+                    retryToken,
+                    own?.number,
+                );
         };
         try {
             return await this.#handle.call("append", options, start, settleResult);
@@ -250,7 +262,16 @@ class MeshNode extends EventEmitter {
         options.bytes = body.length;
         const shardKey = copyKey(options);
         const start = (native, call, left) =>
-            addon.query(native, call, left, body, options.log, shardKey, knownHash);
+            addon.query(
+                native,
+                call,
+                left,
+                options[AUTHORITY],
+                body,
+                options.log,
+                shardKey,
+                knownHash,
+            );
         if (knownHash) options.cancel = addon.cancelQuery;
         const kind = knownHash ? "blockingQuery" : "read";
         return this.#handle.call(kind, options, start, settleResult);
@@ -388,7 +409,16 @@ export class Replica extends MeshNode {
     #addHandlers() {
         const { handlers } = this.#handle;
         const logOf = (number) => this.#logs[number - 1] ?? this.#shards.get(number);
-        for (const callback of ["apply", "execute", "query", "save", "load", "sync"])
+        for (const callback of [
+            "apply",
+            "execute",
+            "query",
+            "save",
+            "load",
+            "sync",
+            "nextTime",
+            "wake",
+        ])
             handlers[callback] = (number, value) => logOf(number)[callback](value);
         for (const callback of ["createShard", "dropShard"])
             handlers[callback] = (number, shard) => logOf(number)[callback](shard, this.#shards);

@@ -9,8 +9,11 @@ addon.setFactories({
     entry(index, id, body, term, logId, version, timeUs) {
         return { index, id, body, term, logId, version, timeUs };
     },
-    request(body, term, index, timeUs, timeoutMs) {
-        return { body, term, index, timeUs, timeoutMs };
+    order(kind, number, functionNumber, attempt, id, body) {
+        return { kind, number, functionNumber, attempt, id, body };
+    },
+    request(body, term, index, timeUs, timeoutMs, authority) {
+        return { body, term, index, timeUs, timeoutMs, authority };
     },
     result(status, cause, why, id, index, code, reply) {
         return { status, cause, why, id, index, code, reply };

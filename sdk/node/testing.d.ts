@@ -1,28 +1,13 @@
 // SPDX-License-Identifier: MIT
-import { Definition, Methods, Returned } from "./index.js";
+import { Definition, Methods, Returned, WorkItem } from "./index.js";
+
+export type { WorkItem };
 
 /** Commands and queries as synchronous functions. They throw the errors with which real calls would
  * reject. The `cause` of a `Failed` is the exception that the method threw. */
 export type SyncCalls<M extends Methods> = {
     readonly [Name in keyof M]: (...args: Parameters<M[Name]>) => Returned<ReturnType<M[Name]>>;
 };
-
-/** A stored timer or task. */
-export interface WorkItem {
-    /** The id of the item. For a timer with a key, the id is "timer:KEY". */
-    id: string;
-    kind: "timer" | "periodic" | "task";
-    /** The name of the command or the task. */
-    call: string;
-    args: Record<string, unknown>;
-    state: "pending" | "running" | "suspended";
-    /** The time of its next attempt or of its suspension, such as "2030-01-01T12:00:00Z". */
-    due: string;
-    /** The number of attempts that have failed. */
-    failures: number;
-    /** Why the last attempt has failed, or "". */
-    error: string;
-}
 
 /** The built-in members of a {@link Sandbox}. */
 export interface SandboxBase<Commands extends Methods, Queries extends Methods> {
@@ -61,7 +46,8 @@ export type Sandbox<Commands extends Methods, Queries extends Methods> = SyncCal
 
 /**
  * Runs a service in the calling thread, for a unit test. Arguments, records and results go through
- * the same encoding and checks as in production, but there is no disk and no port.
+ * the same encoding, checks and record store as in production, but there is no disk and no port.
+ * The test is an ordinary caller, so it cannot call internal commands.
  *
  * @param options `time` is what `context().time` returns at first. The clock moves only by
  * `advance()`.

@@ -33,16 +33,34 @@
     X(log_status, logStatus)     /* handle, log */                                                 \
     X(shard_of, shardOf)         /* key, shards */                                                 \
     X(timings, timings)          /* handle, logName */                                             \
-    /* txn.c; each takes handle and log first */                                                   \
-    X(txn_get, txnGet)       /* key */                                                             \
-    X(txn_next, txnNext)     /* low, high, after, mode */                                          \
-    X(txn_count, txnCount)   /* low, high */                                                       \
-    X(txn_put, txnPut)       /* key, value */                                                      \
-    X(txn_delete, txnDelete) /* key */                                                             \
-    X(txn_refuse_but_commit, txnRefuseButCommit)                                                   \
+    /* txn.c; each takes handle and log first, or a world and 0 */                                 \
+    X(txn_get, txnGet)                  /* key */                                                  \
+    X(txn_next, txnNext)                /* low, high, after, mode */                               \
+    X(txn_count, txnCount)              /* low, high */                                            \
+    X(txn_put, txnPut)                  /* key, value */                                           \
+    X(txn_delete, txnDelete)            /* key */                                                  \
+    X(txn_enter, txnEnter)              /* name */                                                 \
+    X(txn_is_repeat, txnIsRepeat)       /* key, spelling, isFinal */                               \
+    X(txn_set_timer, txnSetTimer)       /* key, command, body, delayUs, timeUs */                  \
+    X(txn_cancel_timer, txnCancelTimer) /* key */                                                  \
+    X(txn_enqueue, txnEnqueue)          /* task, body */                                           \
+    X(txn_request, txnRequest)          /* JSON */                                                 \
+    /* driver.c; each takes handle and log first */                                                \
+    X(start_work, startWork)                                                                       \
+    X(take_order, takeOrder)                                                                       \
+    X(finish_attempt, finishAttempt) /* number, outcome */                                         \
+    X(begin_stop, beginStop)                                                                       \
+    X(has_stopped, hasStopped)                                                                     \
+    /* sandbox.c */                                                                                \
+    X(new_world, newWorld)             /* timeUs, the path of a backup, its size */                \
+    X(world_time, worldTime)           /* world */                                                 \
+    X(join_world, joinWorld)           /* world, functions */                                      \
+    X(sandbox_call, sandboxCall)       /* release, handlers, body, authority, isCommand */         \
+    X(sandbox_advance, sandboxAdvance) /* release, handlers, endUs */                              \
+    X(sandbox_finish, sandboxFinish)   /* release, handlers, number, outcome */                    \
     /* keys.c */                                                                                   \
     X(key_part, keyPart) /* kind, a Buffer or a string, isDescending */                            \
-    /* calls.c */                                                                                  \
+    /* calls.c; `timeout` of an append or a query is followed by its authority */                  \
     X(send, send)                  /* handle, call, options, body, peer */                         \
     X(append, append)              /* handle, call, timeout, body, logName, key, retry, log */     \
     X(gather_append, gatherAppend) /* handle, call, timeout, body, logName, key */                 \
@@ -60,7 +78,6 @@
     X(find_log_defaults, findLogDefaults) /* variables */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
     X(make_solo_peers, makeSoloPeers)     /* directory, needsPort */                               \
-    X(read_backup, readBackup)            /* path, function */                                     \
     /* locks.c */                                                                                  \
     X(set_lock, setLock)   /* fd, byte, kind */                                                    \
     X(is_locked, isLocked) /* fd, byte */                                                          \

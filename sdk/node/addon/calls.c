@@ -134,11 +134,12 @@ static void on_own_result(const zmqnet_result *result, void *completion)
 
 static struct zmqnet_raft_call log_options(napi_env env, const struct call *call)
 {
-    struct js_span key = js_to_span(env, call->arguments.at[5]);
+    struct js_span key = js_to_span(env, call->arguments.at[6]);
     return (struct zmqnet_raft_call){
         .key = key.data,
         .key_bytes = key.bytes,
         .timeout_ms = js_to_uint32(env, call->arguments.at[2]),
+        .authority = js_to_uint32(env, call->arguments.at[3]),
     };
 }
 
@@ -148,10 +149,10 @@ napi_value addon_append(napi_env env, napi_callback_info info)
     if (!call_begin(env, info, &call))
         return NULL;
     struct zmqnet_raft_call options = log_options(env, &call);
-    options.retry = js_to_retry_token(env, call.arguments.at[6]);
-    struct js_span body = js_to_span(env, call.arguments.at[3]);
-    const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
-    zmqnet_raft *raft = handle_find_log(call.handle, call.arguments.at[7]);
+    options.retry = js_to_retry_token(env, call.arguments.at[7]);
+    struct js_span body = js_to_span(env, call.arguments.at[4]);
+    const char *name = JS_TO_TEXT(env, call.arguments.at[5]);
+    zmqnet_raft *raft = handle_find_log(call.handle, call.arguments.at[8]);
     int rc;
     if (raft)
         rc = zmqnet_raft_append_async(raft, body.data, body.bytes, &options, on_own_result,
@@ -168,8 +169,8 @@ napi_value addon_gather_append(napi_env env, napi_callback_info info)
     if (!call_begin(env, info, &call))
         return NULL;
     const struct zmqnet_raft_call options = log_options(env, &call);
-    struct js_span body = js_to_span(env, call.arguments.at[3]);
-    const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
+    struct js_span body = js_to_span(env, call.arguments.at[4]);
+    const char *name = JS_TO_TEXT(env, call.arguments.at[5]);
     return call_started(
         &call, batches_add_append(&call.handle->batches, name, body, &options, call.completion));
 }
@@ -180,10 +181,10 @@ napi_value addon_query(napi_env env, napi_callback_info info)
     if (!call_begin(env, info, &call))
         return NULL;
     struct zmqnet_raft_call options = log_options(env, &call);
-    options.known_hash = js_to_uint64(env, call.arguments.at[6]);
+    options.known_hash = js_to_uint64(env, call.arguments.at[7]);
     options.cancel_id = call.completion->subject;
-    struct js_span body = js_to_span(env, call.arguments.at[3]);
-    const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
+    struct js_span body = js_to_span(env, call.arguments.at[4]);
+    const char *name = JS_TO_TEXT(env, call.arguments.at[5]);
     int rc = zmqnet_raft_query_async(call.handle->node, name, body.data, body.bytes, &options,
                                      batches_add_result, call.completion);
     return call_started(&call, rc);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "mesh/loop/module.h"
+#include "service/driver.h"
 
 /* What may wait for a JavaScript thread that is busy. */
 #define MESSAGES_BYTES_MAX (64u << 20)
@@ -40,7 +41,10 @@ void handle_close_library(struct handle *handle)
     while (handle->logs) {
         struct log *log = handle->logs;
         handle->logs = log->next;
+        if (log->driver)
+            zn_service_driver_detach(log->driver);
         zmqnet_raft_close(&log->raft);
+        zn_service_driver_close(&log->driver);
         free(log->last.reply);
         free(log->saved.reply);
         free(log->shards);
@@ -119,7 +123,7 @@ napi_value handle_new(napi_env env, napi_value handlers, struct handle **result)
     return value;
 }
 
-static struct handle *unwrap(napi_env env, napi_value value)
+struct handle *handle_unwrap(napi_env env, napi_value value)
 {
     void *handle = NULL;
     napi_get_value_external(env, value, &handle);
@@ -128,7 +132,7 @@ static struct handle *unwrap(napi_env env, napi_value value)
 
 struct handle *handle_of(napi_env env, napi_value value)
 {
-    struct handle *handle = unwrap(env, value);
+    struct handle *handle = handle_unwrap(env, value);
     if (handle && !handle->is_closed)
         return handle;
     js_check(env, ZMQNET_ECLOSED, "this client or replica is closed");
@@ -149,7 +153,7 @@ zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number)
 
 napi_value addon_destroy(napi_env env, napi_callback_info info)
 {
-    struct handle *handle = unwrap(env, js_arguments(env, info).at[0]);
+    struct handle *handle = handle_unwrap(env, js_arguments(env, info).at[0]);
     if (handle)
         handle_destroy(handle);
     return NULL;
@@ -157,7 +161,7 @@ napi_value addon_destroy(napi_env env, napi_callback_info info)
 
 napi_value addon_work(napi_env env, napi_callback_info info)
 {
-    struct handle *handle = unwrap(env, js_arguments(env, info).at[0]);
+    struct handle *handle = handle_unwrap(env, js_arguments(env, info).at[0]);
     if (handle)
         mailbox_work(&handle->mailbox);
     return NULL;
@@ -166,7 +170,7 @@ napi_value addon_work(napi_env env, napi_callback_info info)
 napi_value addon_keep_alive(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    struct handle *handle = unwrap(env, arguments.at[0]);
+    struct handle *handle = handle_unwrap(env, arguments.at[0]);
     if (handle)
         mailbox_keep_alive(&handle->mailbox, js_to_bool(env, arguments.at[1]));
     return NULL;

@@ -21,8 +21,9 @@ struct log {
     struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
     struct answer saved; /* from save_begin until save returns */
     bool is_torn; /* `apply` has stopped, perhaps halfway: a snapshot would make that permanent */
-    zmqnet_txn *txn;    /* while JavaScript runs `execute`, or `query` of a transactional log */
-    uint64_t savepoint; /* the start of that transaction */
+    zmqnet_txn *txn; /* while JavaScript runs `execute`, or `query` of a transactional log */
+    struct zn_service_driver *driver; /* of a transactional log */
+    atomic_bool is_woken;             /* JavaScript has been told to take the driver's orders */
     /* Of a sharded log. JavaScript uses one only between its `createShard` and `dropShard`. */
     struct log **shards;
 };
@@ -57,6 +58,9 @@ struct handle {
 
 /* A handle without a node. Returns its value, or throws and returns NULL. */
 napi_value handle_new(napi_env env, napi_value handlers, struct handle **handle);
+
+/* The handle may be closed. */
+struct handle *handle_unwrap(napi_env env, napi_value value);
 
 /* Throws and returns NULL if the handle is closed. */
 struct handle *handle_of(napi_env env, napi_value value);

@@ -11,11 +11,10 @@
 #include <string.h>
 
 #include "addon.h"
-#include "handle.h"
+#include "core.h"
+#include "driver.h"
 #include "log/host/log.h"
 #include "structs.h"
-
-#define CODE_NOT_YET 501 /* as in service/executor.js */
 
 /* ---- entries and queries ---- */
 
@@ -70,25 +69,7 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
     return log->last.code;
 }
 
-/* A service would decode a Buffer at once, and a string is much cheaper to make. Only the service
- * can refuse invalid UTF-8, so any body that is not ASCII stays a Buffer. */
-static napi_value text_or_bytes(napi_env env, const char *body, size_t bytes)
-{
-    for (size_t i = 0; i < bytes; i++)
-        if (body[i] & 0x80)
-            return js_bytes(env, body, bytes);
-    napi_value text = NULL;
-    napi_create_string_latin1(env, body ? body : "", bytes, &text);
-    return text;
-}
-
-static napi_value request_to_js(napi_env env, const void *data)
-{
-    const struct zmqnet_request *request = data;
-    return JS_CREATE(env, JS_REQUEST, text_or_bytes(env, request->body, request->body_bytes),
-                     js_count(env, request->term), js_count(env, request->index),
-                     js_count(env, request->time_us), js_count(env, request->timeout_ms));
-}
+static napi_value request_to_js(napi_env env, const void *data) { return core_request(env, data); }
 
 /* Without an answer, the caller is told to try again, as after any other loss of the leader. */
 static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
@@ -98,16 +79,13 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
     struct log *log = arg;
     forget(&log->last);
     log->txn = txn;
-    log->savepoint = zmqnet_txn_savepoint(txn);
     bool is_answered =
         mailbox_ask(log->mailbox, "execute", log->number, request_to_js, request, &log->last);
     log->txn = NULL;
     if (!is_answered) {
-        /* JavaScript may have asked to commit on a refusal. */
-        (void)zmqnet_txn_rollback(txn, log->savepoint);
         *reply = no_answer;
         *reply_bytes = strlen(no_answer);
-        return CODE_NOT_YET;
+        return ZMQNET_CODE_NOT_YET;
     }
     *reply = log->last.reply;
     *reply_bytes = log->last.reply_bytes;
@@ -330,6 +308,8 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
     zn_log_set_runner(log->raft, mailbox_run, log->mailbox);
     log->next = handle->logs;
     handle->logs = log;
+    if (options.execute)
+        driver_attach(env, log, given);
     return NULL;
 }
 

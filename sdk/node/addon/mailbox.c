@@ -57,7 +57,7 @@ static napi_value call_handler(const struct mailbox *mailbox, const struct event
     return NULL;
 }
 
-static bool read_answer(napi_env env, napi_value result, struct answer *answer)
+bool answer_read(napi_env env, napi_value result, struct answer *answer)
 {
     napi_valuetype type = napi_undefined;
     napi_typeof(env, result, &type);
@@ -84,7 +84,7 @@ static void deliver(struct mailbox *mailbox, const struct event *event)
     struct question *question = event->question;
     if (!question || mailbox->is_shut) /* the handler may have called process.exit() */
         return;
-    bool is_answered = result && read_answer(mailbox->env, result, &question->answer);
+    bool is_answered = result && answer_read(mailbox->env, result, &question->answer);
     pthread_mutex_lock(&mailbox->lock);
     question->state = is_answered ? QUESTION_ANSWERED : QUESTION_FAILED;
     pthread_mutex_unlock(&mailbox->lock);
@@ -109,7 +109,7 @@ static bool ask_directly(struct mailbox *mailbox, const struct event *event, str
     if (mailbox->is_shut || napi_open_handle_scope(mailbox->env, &scope) != napi_ok)
         return false;
     napi_value result = call_handler(mailbox, event);
-    bool is_answered = result && !mailbox->is_shut && read_answer(mailbox->env, result, answer);
+    bool is_answered = result && !mailbox->is_shut && answer_read(mailbox->env, result, answer);
     napi_close_handle_scope(mailbox->env, scope);
     return is_answered;
 }

@@ -35,6 +35,9 @@ struct answer {
     struct zmqnet_position position;
 };
 
+/* Reads the result of a handler. Returns false if memory is short, or the thread is ending. */
+bool answer_read(napi_env env, napi_value result, struct answer *answer);
+
 struct event {
     const char *handler;
     uint64_t subject; /* the number of a call, of a log, or of a channel */

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* The settings and the directory of a service, and the records of a backup. */
+/* The settings and the directory of a service. */
 #include <stdlib.h>
 
 #include "addon.h"
 #include "service/settings.h"
-#include "zmqnet_service.h"
 
 /* process.env, which is not the environment of the process in a worker thread. */
 struct variables {
@@ -127,36 +126,4 @@ napi_value addon_make_solo_peers(napi_env env, napi_callback_info info)
     bool needs_port = js_to_bool(env, arguments.at[1]);
     int rc = dir ? zn_service_make_solo_peers(dir, needs_port, &diag) : ZMQNET_EINVAL;
     return js_check(env, rc, diag.text);
-}
-
-/* Returns false after an exception. */
-static bool pass_record(napi_env env, napi_value function, const struct zmqnet_record *record)
-{
-    napi_handle_scope scope;
-    if (napi_open_handle_scope(env, &scope) != napi_ok)
-        return false;
-    napi_value pair[2] = {NULL, js_bytes(env, record->value, record->value_bytes)};
-    napi_create_string_latin1(env, record->key, record->key_bytes, &pair[0]);
-    bool has_returned =
-        napi_call_function(env, js_undefined(env), function, 2, pair, NULL) == napi_ok;
-    napi_close_handle_scope(env, scope);
-    return has_returned;
-}
-
-/* Calls the function with the key of each record, as a binary string, and with its value.
- * Returns the name of the backup's program. */
-napi_value addon_read_backup(napi_env env, napi_callback_info info)
-{
-    struct js_arguments arguments = js_arguments(env, info);
-    struct zmqnet_diag diag;
-    struct zmqnet_record record = {0};
-    zmqnet_backup *backup;
-    if (zmqnet_backup_open(&backup, JS_TO_TEXT(env, arguments.at[0]), &diag) != 0)
-        return js_check(env, diag.code, diag.text);
-    napi_value program = js_text(env, backup->program);
-    while (zmqnet_txn_next(backup->txn, &(struct zmqnet_key_range){0}, &record) &&
-           pass_record(env, arguments.at[1], &record))
-        continue;
-    zmqnet_backup_close(&backup);
-    return program;
 }

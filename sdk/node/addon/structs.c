@@ -231,6 +231,7 @@ napi_value js_query(napi_env env, const struct zmqnet_query *query)
     js_set(env, o, "body", js_bytes(env, query->body, query->body_bytes));
     js_set(env, o, "token", js_bigint(env, query->token));
     js_set(env, o, "version", js_number(env, query->version));
+    js_set(env, o, "authority", js_number(env, query->authority));
     return o;
 }
 

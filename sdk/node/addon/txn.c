@@ -7,8 +7,12 @@
  * Buffers, and a Map can compare them. Values are UTF-8, unless the caller says that they are
  * binary like keys.
  */
+#include <stdlib.h>
+
 #include "addon.h"
 #include "handle.h"
+#include "sandbox.h"
+#include "service/core/core.h"
 
 /* The bits of the `mode` of txnNext(), as in service/store.js. */
 #define REVERSE 1
@@ -41,16 +45,20 @@ static napi_value make_string(napi_env env, const void *data, size_t bytes, bool
     return value;
 }
 
-/* The first two arguments name the log. Throws and returns NULL if it has no transaction. */
-static const struct log *log_of(napi_env env, const struct js_arguments *arguments)
+/* The first two arguments name a log or a sandbox. Throws and returns NULL without a transaction. */
+static zmqnet_txn *txn_of(napi_env env, const struct js_arguments *arguments)
 {
+    uint32_t number;
+    if (napi_get_value_uint32(env, arguments->at[1], &number) != napi_ok)
+        return NULL;
+    if (number == 0)
+        return sandbox_txn(env, arguments->at[0]);
     const struct handle *handle = handle_of(env, arguments->at[0]);
     if (!handle)
         return NULL;
-    uint64_t number = js_to_count(env, arguments->at[1]);
     for (const struct log *log = handle->logs; log; log = log->next)
         if (log->number == number && log->txn)
-            return log;
+            return log->txn;
     js_check(env, ZMQNET_ESTATE,
              "the state can be used only while a command or a query is running");
     return NULL;
@@ -59,11 +67,11 @@ static const struct log *log_of(napi_env env, const struct js_arguments *argumen
 napi_value addon_txn_get(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
+    zmqnet_txn *txn = txn_of(env, &arguments);
     struct key key;
     struct zmqnet_record record;
-    if (!log || !read_key(env, arguments.at[2], &key) ||
-        !zmqnet_txn_get(log->txn, key.data, key.bytes, &record))
+    if (!txn || !read_key(env, arguments.at[2], &key) ||
+        !zmqnet_txn_get(txn, key.data, key.bytes, &record))
         return NULL;
     return make_string(env, record.value, record.value_bytes, false);
 }
@@ -80,8 +88,8 @@ static struct zmqnet_key_range read_range(napi_env env, const struct js_argument
 napi_value addon_txn_next(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
-    if (!log)
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    if (!txn)
         return NULL;
     struct key low, high, after;
     struct zmqnet_key_range range = read_range(env, &arguments, &low, &high);
@@ -90,7 +98,7 @@ napi_value addon_txn_next(napi_env env, napi_callback_info info)
     range.reverse = mode & REVERSE;
     if (read_key(env, arguments.at[4], &after))
         record = (struct zmqnet_record){.key = after.data, .key_bytes = after.bytes};
-    if (!zmqnet_txn_next(log->txn, &range, &record))
+    if (!zmqnet_txn_next(txn, &range, &record))
         return NULL;
     napi_value pair = js_array(env);
     js_set_at(env, pair, 0, make_string(env, record.key, record.key_bytes, true));
@@ -101,47 +109,149 @@ napi_value addon_txn_next(napi_env env, napi_callback_info info)
 napi_value addon_txn_count(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
-    if (!log)
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    if (!txn)
         return NULL;
     struct key low, high;
     const struct zmqnet_key_range range = read_range(env, &arguments, &low, &high);
-    return js_count(env, zmqnet_txn_count(log->txn, &range));
+    return js_count(env, zmqnet_txn_count(txn, &range));
 }
 
 napi_value addon_txn_put(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
+    zmqnet_txn *txn = txn_of(env, &arguments);
     struct key key;
-    if (!log || !read_key(env, arguments.at[2], &key))
+    if (!txn || !read_key(env, arguments.at[2], &key))
         return NULL;
     struct js_span value = js_to_span(env, arguments.at[3]);
     char text[TEXT_BYTES_MAX + 1];
     if (napi_get_value_string_utf8(env, arguments.at[3], text, sizeof text, &value.bytes) ==
         napi_ok)
         value.data = text;
-    return js_number(env, zmqnet_txn_put(log->txn, key.data, key.bytes, value.data, value.bytes));
+    return js_number(env, zmqnet_txn_put(txn, key.data, key.bytes, value.data, value.bytes));
 }
 
 napi_value addon_txn_delete(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
+    zmqnet_txn *txn = txn_of(env, &arguments);
     struct key key;
-    if (!log || !read_key(env, arguments.at[2], &key))
+    if (!txn || !read_key(env, arguments.at[2], &key))
         return NULL;
-    return js_number(env, zmqnet_txn_delete(log->txn, key.data, key.bytes));
+    return js_number(env, zmqnet_txn_delete(txn, key.data, key.bytes));
 }
 
-napi_value addon_txn_refuse_but_commit(napi_env env, napi_callback_info info)
+/* ---- the service core. Its keys and bodies are UTF-8 ---- */
+
+/* Returns false after an exception. Otherwise the caller frees *data. */
+static bool copy_text(napi_env env, napi_value value, void **data, size_t *bytes)
+{
+    if (js_copy_bytes(env, value, data, bytes))
+        return true;
+    js_check(env, ZMQNET_ENOMEM, NULL);
+    return false;
+}
+
+/* Returns a slice without an address if the value is not a string. */
+static struct zn_slice read_text(napi_env env, napi_value value, struct key *to)
+{
+    bool is_text =
+        napi_get_value_string_utf8(env, value, to->data, sizeof to->data, &to->bytes) == napi_ok;
+    return is_text ? (struct zn_slice){to->data, to->bytes} : (struct zn_slice){0};
+}
+
+napi_value addon_txn_enter(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    const struct log *log = log_of(env, &arguments);
-    if (!log)
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key name;
+    if (!txn || !read_text(env, arguments.at[2], &name).at)
         return NULL;
-    int rc = zmqnet_txn_rollback(log->txn, log->savepoint);
-    if (rc == 0)
-        zmqnet_txn_commit_on_refusal(log->txn);
+    return js_number(env, zmqnet_txn_enter(txn, name.data));
+}
+
+napi_value addon_txn_is_repeat(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key key;
+    void *spelling = NULL;
+    size_t bytes = 0;
+    if (!txn || !copy_text(env, arguments.at[3], &spelling, &bytes))
+        return NULL;
+    bool is_repeat =
+        zn_core_is_repeat(txn, read_text(env, arguments.at[2], &key),
+                          (struct zn_slice){spelling, bytes}, js_to_bool(env, arguments.at[4]));
+    free(spelling);
+    return js_bool(env, is_repeat);
+}
+
+napi_value addon_txn_set_timer(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key key_text, command;
+    void *body = NULL;
+    size_t body_bytes = 0;
+    if (!txn || !copy_text(env, arguments.at[4], &body, &body_bytes))
+        return NULL;
+    const struct zn_slice key = read_text(env, arguments.at[2], &key_text);
+    const struct zmqnet_timer timer = {
+        .key = key.at,
+        .key_bytes = key.n,
+        .delay_us = js_to_count(env, arguments.at[5]),
+        .time_us = js_to_count(env, arguments.at[6]),
+        .command = read_text(env, arguments.at[3], &command).at,
+        .body = body,
+        .body_bytes = body_bytes,
+    };
+    int rc = zmqnet_timer_set(txn, &timer);
+    free(body);
     return js_number(env, rc);
+}
+
+napi_value addon_txn_cancel_timer(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key text;
+    const struct zn_slice key = read_text(env, arguments.at[2], &text);
+    return txn ? js_bool(env, zmqnet_timer_cancel(txn, key.at, key.n)) : NULL;
+}
+
+/* Returns the id, or the status of a failure. */
+napi_value addon_txn_enqueue(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key task;
+    char id[ZMQNET_TASK_ID_BYTES];
+    void *body = NULL;
+    size_t bytes = 0;
+    if (!txn || !copy_text(env, arguments.at[3], &body, &bytes))
+        return NULL;
+    int rc = zmqnet_task_enqueue(txn, read_text(env, arguments.at[2], &task).at, body, bytes, id);
+    free(body);
+    return rc == 0 ? js_text(env, id) : js_number(env, rc);
+}
+
+/* Returns { code, reply }. */
+napi_value addon_txn_request(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    void *request = NULL;
+    size_t bytes = 0;
+    if (txn && !txn->core)
+        return js_check(env, ZMQNET_ESTATE, "a request to the service core needs a call");
+    if (!txn || !copy_text(env, arguments.at[2], &request, &bytes))
+        return NULL;
+    struct zn_slice reply;
+    int code = zn_core_request(txn, (struct zn_slice){request, bytes}, &reply);
+    free(request);
+    napi_value value = js_object(env);
+    js_set(env, value, "code", js_number(env, code));
+    js_set(env, value, "reply", make_string(env, reply.at ? reply.at : "", reply.n, false));
+    return value;
 }

@@ -59,12 +59,13 @@ const char *js_to_text(napi_env env, napi_value value, char text[PATH_MAX]);
 
 /* The arguments of a function; missing ones are undefined. */
 struct js_arguments {
-    napi_value at[8];
+    napi_value at[9];
 };
 struct js_arguments js_arguments(napi_env env, napi_callback_info info);
 
 /* The JavaScript functions that create objects for the addon, in errors.js and structs.js. */
-#define JS_FACTORIES(X) X(ERROR, error) X(ENTRY, entry) X(REQUEST, request) X(RESULT, result)
+#define JS_FACTORIES(X)                                                                            \
+    X(ERROR, error) X(ENTRY, entry) X(ORDER, order) X(REQUEST, request) X(RESULT, result)
 
 enum js_factory {
 #define JS_FACTORY_ENUM(name, js_name) JS_##name,

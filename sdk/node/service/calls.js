@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: MIT
 /* Commands, queries and watches as functions, on one Client that outlives any replica. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { AUTHORITIES, AUTHORITY, SERVICE_RULES, checkOptions, ownOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, NeverSent, Refused, STATUS, Unknown, errorOf } from "../errors.js";
 import { explain, reword } from "../explain.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
 import { ABORTED, NOT_YET } from "./executor.js";
+import { makeOperator } from "./operator.js";
 import { findInexactInteger, roundedInteger, writeArguments } from "./values.js";
 
 const RETRY_MS = 50;
@@ -42,9 +43,10 @@ async function persist(host, noun, body, { timeout, signal }, attempt, mayRetry 
 
 /* After Unknown, only its retry token keeps the next try from being applied too. */
 export function append(host, body, options) {
+    const { signal, authority } = options;
     let retry;
     const attempt = (timeout) =>
-        host.client.append(body, { timeout, signal: options.signal, retry });
+        host.client.append(body, { timeout, signal, retry, [AUTHORITY]: authority });
     return persist(host, "command", body, options, attempt, (error) => {
         if (error instanceof Refused) retry = undefined;
         if (!(error instanceof Unknown)) return true;
@@ -55,7 +57,7 @@ export function append(host, body, options) {
 
 export function read(host, body, options) {
     return persist(host, "query", body, options, (timeout) =>
-        host.client.read(body, { timeout, signal: options.signal }),
+        host.client.read(body, { timeout, signal: options.signal, [AUTHORITY]: options.authority }),
     );
 }
 
@@ -130,14 +132,14 @@ function watch(host, body, options) {
     };
 }
 
-/* `options` are those of using(), with a timeout. `host` is a service of the Host. */
+/* `options` are those of using(), with a timeout and perhaps an authority. `host` is a service of the Host. */
 export function makeCaller(definition, host, options) {
     const caller = {
         watch: {},
         using(given) {
             const more = checkOptions(given, ["key", "timeout", "signal"], SERVICE_RULES);
             const { key = options.key, timeout = options.timeout, signal = options.signal } = more;
-            return makeCaller(definition, host, { key, timeout, signal });
+            return makeCaller(definition, host, ownOptions({ ...options, key, timeout, signal }));
         },
     };
     for (const name of definition.commands.keys())
@@ -148,4 +150,10 @@ export function makeCaller(definition, host, options) {
         caller.watch[name] = (...values) => watch(host, bodyOf(name, values), options);
     }
     return caller;
+}
+
+export function operatorOf(host, timeout) {
+    const options = ownOptions({ timeout, authority: AUTHORITIES.operator });
+    const sender = (send) => (request) => resultOf(send(host, JSON.stringify(request), options));
+    return makeOperator(sender(read), sender(append));
 }

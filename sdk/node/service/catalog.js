@@ -34,11 +34,14 @@ export const emptySchema = (version) => ({
 /* Null before the first release has announced itself. */
 export const readSchema = (store) => JSON.parse(store.get(SCHEMA) ?? "null");
 
-/* The new revision is a hash of the contents, which include the previous revision. */
+/* The new revision is a hash of the contents, which include the previous revision. The service
+ * core cannot read the schema, so it is told what concerns it. */
 export function writeSchema(store, schema) {
     const revision = createHash("sha256").update(JSON.stringify(schema)).digest("hex").slice(0, 16);
     store.put(SCHEMA, JSON.stringify({ ...schema, revision }));
     store.put(REVISION, revision);
+    const periodic = Object.values(schema.members).flatMap((member) => member.periodic ?? []);
+    store.ask({ admin: "follow", held: Boolean(schema.import), periodic });
 }
 
 /* An index has no stored name, so renaming it in the service costs nothing. */

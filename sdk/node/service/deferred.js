@@ -1,62 +1,81 @@
 // SPDX-License-Identifier: MIT
 /* How a command sets timers and enqueues tasks. */
-import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import { isKey } from "../arguments.js";
 import { runningCommand } from "./context.js";
-import { show, writeArguments } from "./values.js";
-import * as work from "./work.js";
+import { Mismatch, hasHalfPair, show, writeArguments } from "./values.js";
 
 const TIMESTAMP_MS_MIN = 1.5e12; // as a delay, this would be 47 years
+const BODY_BYTES_MAX = 256 << 10; // ZN_WORK_BODY_MAX
 const LATER = "To start a task later, set a timer for a command that enqueues it";
 
-function idOf(key) {
-    if (isKey(key)) return `${work.TIMER}:${key}`;
+function checkKey(key) {
+    if (isKey(key)) return;
     throw new TypeError(
         `the key of a timer must be a string of 1 to 255 whole characters, not ${show(key)}`,
     );
 }
 
+/* Throws Mismatch unless the call can be stored. The core would refuse a long call too, but with an
+ * error that a command cannot catch. */
+export function checkBody(kind, name, body) {
+    const mismatch = (problem) => new Mismatch(problem).at(`the ${kind} ${name}`);
+    const size = Buffer.byteLength(body);
+    if (size > BODY_BYTES_MAX)
+        throw mismatch(
+            `has ${size} bytes of arguments, but the limit is 256 KiB. Store the data in a ` +
+                "table, and pass its key",
+        );
+    // The tools of the package for Python could not read such an item.
+    if (hasHalfPair(body)) throw mismatch("has half of a surrogate pair in its arguments");
+}
+
+export function checkDue(kind, name, dueUs) {
+    if (dueUs > Number.MAX_SAFE_INTEGER)
+        throw new Mismatch("must be due before the year 2255").at(`the ${kind} ${name}`);
+}
+
 /* Checks the arguments now, because later there is no caller who could be told. */
-function add(call, id, kind, name, args, dueUs) {
-    const { definition } = call;
-    const noun = kind === work.TASK ? "task" : "command";
-    if (kind === work.TIMER && !definition.commands.has(name) && definition.tasks.has(name))
+function bodyOf(definition, kind, name, args) {
+    const noun = kind === "task" ? "task" : "command";
+    if (kind === "timer" && definition.tasks.has(name))
         throw new TypeError(`${name} is a task. ${LATER}`);
     if (typeof name !== "string" || !definition.canRun(kind, name))
         throw new TypeError(`${show(name)} is not the name of a ${noun} of ${definition.name}`);
     const text = writeArguments(args);
     definition.checkArguments(name, JSON.parse(text));
-    work.add(call.store, new work.Item(id, kind, name, `{"call":"${name}","args":${text}}`, dueUs));
-    call.firstDueUs = Math.min(call.firstDueUs, dueUs);
+    const body = `{"call":"${name}","args":${text}}`;
+    checkBody(kind, name, body);
+    return body;
 }
 
 export function setTimer(key, when, command, args = {}) {
     const { call, stamp } = runningCommand("setTimer");
-    const [startUs, ms] = types.isDate(when) ? [0, when.getTime()] : [stamp.timeUs, when];
+    const isDate = types.isDate(when);
+    const ms = isDate ? when.getTime() : when;
     if (!Number.isFinite(ms))
         throw new TypeError(
             `the time of a timer must be a Date or a delay in milliseconds, not ${show(when)}`,
         );
-    if (!types.isDate(when) && when >= TIMESTAMP_MS_MIN)
+    if (!isDate && when >= TIMESTAMP_MS_MIN)
         throw new TypeError(
             `${when} looks like a timestamp, but a number is a delay in milliseconds. Pass a Date`,
         );
-    const id = key === null ? randomUUID() : idOf(key);
-    add(call, id, work.TIMER, command, args, startUs + Math.ceil(1000 * ms));
+    if (key !== null) checkKey(key);
+    const body = bodyOf(call.definition, "timer", command, args);
+    const us = Math.max(0, Math.ceil(1000 * ms));
+    checkDue("timer", command, isDate ? us : stamp.timeUs + us);
+    call.store.setTimer(key, command, body, isDate ? 0 : us, isDate ? Math.max(1, us) : 0);
 }
 
 export function cancelTimer(key) {
     const { store } = runningCommand("cancelTimer").call;
-    const item = work.find(store, idOf(key));
-    if (item) work.remove(store, item);
-    return item !== undefined;
+    checkKey(key);
+    return store.cancelTimer(key);
 }
 
 export function enqueue(task, args = {}, ...options) {
     if (options.length > 0) throw new TypeError(`enqueue() takes no options. ${LATER}`);
-    const { call, stamp } = runningCommand("enqueue");
-    const id = randomUUID(); // a counter would start again from its old value after a restore
-    add(call, id, work.TASK, task, args, stamp.timeUs);
-    return id;
+    const { store, definition } = runningCommand("enqueue").call;
+    return store.enqueue(task, bodyOf(definition, "task", task, args));
 }

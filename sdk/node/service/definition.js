@@ -3,11 +3,18 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { types } from "node:util";
-import { SERVICE_RULES, TASK_RULES, checkOptions } from "../arguments.js";
+import {
+    PERIODIC_RULES,
+    SERVICE_RULES,
+    TASK_RULES,
+    checkOptions,
+    ownOptions,
+} from "../arguments.js";
+import { Schedule } from "./cron.js";
 import { IndexDeclaration, IndexType, TableDeclaration, TableType } from "./declarations.js";
 import { describeField } from "./declarations.js";
+import { callingFiles } from "./importing.js";
 import { at, canonicalJson, isPlainObject, isSchema, show, validateStrictly } from "./values.js";
-import { PERIODIC, TASK, TIMER, TIMER_ATTEMPTS, functionOf } from "./work.js";
 
 const OPTIONS = [
     "name",
@@ -15,6 +22,7 @@ const OPTIONS = [
     "commands",
     "queries",
     "periodic",
+    "internal",
     "tasks",
     "args",
     "migrations",
@@ -23,19 +31,22 @@ const OPTIONS = [
 const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to removed fields and the members
 const INTERVAL_MS_MIN = 10;
 const INTERVAL_MS_MAX = 3660 * 86400000;
+const FUNCTIONS_MAX = 1024; // ZMQNET_FUNCTIONS_MAX
+const [COMMAND, QUERY, TASK] = [0, 1, 2]; // enum zmqnet_function_kind
 /* Members of the handle. With `then`, it would pass for a promise. */
 const RESERVED = [
     "using",
     "watch",
     "isReplica",
     "client",
+    "operator",
     "health",
     "whileLeading",
     "close",
     "then",
 ];
 
-const isName = (name) => /^[A-Za-z_]\w*$/.test(name) && name !== "__proto__";
+const isName = (name) => /^[A-Za-z_]\w{0,254}$/.test(name) && name !== "__proto__";
 
 function checkName(name, noun) {
     if (!isName(name))
@@ -81,33 +92,70 @@ function tasksOf(given = {}, taken) {
                     "such a function as `run`",
             );
         checkOptions(options, Object.keys(TASK_RULES), TASK_RULES);
-        const { run, timeout = 60000, concurrency = 10, attempts = 5 } = options;
-        return [name, { run, timeout, concurrency, attempts }];
+        const { run, timeout = 60000, concurrency = 10, attempts, rate } = options;
+        return [name, { run, timeout, concurrency, attempts, rate }];
     });
     return new Map(entries);
 }
 
-function intervalsOf(given = {}, definition) {
-    const entries = Object.entries(given).map(([name, ms]) => {
-        if (!definition.commands.has(name))
-            throw new TypeError(`\`periodic\` has ${name}, but there is no such command`);
-        if (!Number.isFinite(ms) || ms < INTERVAL_MS_MIN || ms > INTERVAL_MS_MAX)
+/* Returns { every } or { cron, timezone, schedule }, and `internal`. */
+function timesOf(name, given) {
+    const options = isPlainObject(given)
+        ? checkOptions(given, Object.keys(PERIODIC_RULES), PERIODIC_RULES)
+        : { every: given };
+    const { every, cron, timezone = "UTC", internal = true } = options;
+    if (cron === undefined) {
+        if (options.timezone !== undefined)
+            throw new TypeError(`${name} has a \`timezone\`, which only \`cron\` uses`);
+        if (!Number.isFinite(every) || every < INTERVAL_MS_MIN || every > INTERVAL_MS_MAX)
             throw new TypeError(
                 `the interval of ${name} must be a number of milliseconds, from 10 ms to 10 ` +
-                    `years, not ${show(ms)}`,
+                    `years, not ${show(every)}. Or write { cron: "0 3 * * *" }`,
             );
+        return { every: Math.ceil(every), internal };
+    }
+    if (every !== undefined)
+        throw new TypeError(`${name} has both \`every\` and \`cron\`. Remove one of them`);
+    try {
+        return { cron, timezone, internal, schedule: new Schedule(cron, timezone) };
+    } catch (error) {
+        const text = `the schedule of ${name}, ${show(cron)} in ${timezone}, cannot be used`;
+        throw new TypeError(`${text}: ${error.message}`, { cause: error });
+    }
+}
+
+function periodicOf(given = {}, definition) {
+    const entries = Object.entries(given).map(([name, times]) => {
+        if (!definition.commands.has(name))
+            throw new TypeError(`\`periodic\` has ${name}, but there is no such command`);
+        const checked = timesOf(name, times);
         at("a periodic command gets no arguments, so ", () => definition.checkArguments(name, {}));
-        return [name, Math.ceil(1000 * ms)];
+        return [name, checked];
     });
     return new Map(entries);
 }
 
-function attemptsOf({ commands, intervalsUs, tasks }) {
-    const attempts = new Map();
-    for (const name of commands.keys()) attempts.set(functionOf(TIMER, name), TIMER_ATTEMPTS);
-    for (const name of intervalsUs.keys()) attempts.set(functionOf(PERIODIC, name), TIMER_ATTEMPTS);
-    for (const [name, task] of tasks) attempts.set(functionOf(TASK, name), task.attempts);
-    return attempts;
+/* For the service core, as addon/core.c reads them. */
+function declare({ commands, queries, tasks, periodic }, internal = []) {
+    for (const name of internal)
+        if (!commands.has(name))
+            throw new TypeError(`\`internal\` has ${name}, but there is no such command`);
+    const ofCommand = (name) => {
+        const times = periodic.get(name);
+        const isInternal = internal.includes(name) || Boolean(times?.internal);
+        return { name, kind: COMMAND, isInternal, every: times?.every, hasCron: !!times?.cron };
+    };
+    const functions = [
+        ...Array.from(commands.keys(), ofCommand),
+        ...Array.from(queries.keys(), (name) => ({ name, kind: QUERY })),
+        ...Array.from(tasks, ([name, task]) => ({ ...task, name, kind: TASK })),
+    ];
+    if (functions.length > FUNCTIONS_MAX)
+        throw new TypeError(
+            `the service has ${functions.length} commands, queries and tasks, but the limit is ` +
+                `${FUNCTIONS_MAX}. Split it into several services`,
+        );
+    return functions.map(ownOptions);
 }
 
 function migrationsOf(given) {
@@ -192,17 +240,11 @@ function constantLayoutOf(state, storedAs) {
 /* The text of the module that has called service(). Only the stack names that module, and without
  * its text, a release that changes only a helper function would look like the previous one. */
 function sourceOfCaller() {
-    const { prepareStackTrace } = Error;
     try {
-        const trace = {};
-        Error.prepareStackTrace = (_, callSites) => callSites;
-        Error.captureStackTrace(trace, service);
-        const file = trace.stack[0].getFileName();
+        const [file] = callingFiles(service);
         return readFileSync(file.startsWith("file:") ? new URL(file) : file);
     } catch {
         return ""; // it has no file, as in `node --eval`
-    } finally {
-        Error.prepareStackTrace = prepareStackTrace;
     }
 }
 
@@ -221,11 +263,11 @@ export class Definition {
     commands;
     queries;
     tasks;
-    intervalsUs;
+    periodic;
     argumentSchemas;
     migrations;
-    /* The functions that this release can run as work, and how often each may fail. */
-    attempts;
+    /* All commands, queries and tasks, by their number in the service core. */
+    functions;
     /* For the election: { hash, loadedNs }, by the monotonic clock that all processes share. */
     code;
 
@@ -238,14 +280,14 @@ export class Definition {
         const methods = [...this.commands.keys(), ...this.queries.keys()];
         this.tasks = tasksOf(options.tasks, methods);
         this.argumentSchemas = schemasOf(args, [...methods, ...this.tasks.keys()]);
-        this.intervalsUs = intervalsOf(options.periodic, this);
-        this.attempts = attemptsOf(this);
+        this.periodic = periodicOf(options.periodic, this);
+        this.functions = declare(this, options.internal);
         this.migrations = migrationsOf(migrations);
         this.version = Math.max(1, ...this.migrations.keys());
 
         const functions = [state, ...this.commands, ...this.queries, ...this.migrations];
         for (const [name, task] of this.tasks) functions.push(name, Object.values(task));
-        functions.push(...this.intervalsUs);
+        functions.push(JSON.stringify([[...this.periodic], options.internal]));
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
             hash: hash.update(JSON.stringify(this.described)).digest("hex"),
@@ -253,8 +295,9 @@ export class Definition {
         };
     }
 
+    /* `kind` is that of an item of work. */
     canRun(kind, name) {
-        return this.attempts.has(functionOf(kind, name));
+        return { timer: this.commands, periodic: this.periodic, task: this.tasks }[kind].has(name);
     }
 
     /* Returns the arguments as the function `name` gets them. Throws Mismatch. */

@@ -100,7 +100,7 @@ export class Release {
             version: definition.version,
             indexes: [...this.#indexes.keys()],
             queries: [...definition.queries.keys()],
-            periodic: [...definition.intervalsUs.keys()],
+            periodic: [...definition.periodic.keys()],
             services,
             paused: Number(isPaused), // a number, so that a full store can still change it
         };

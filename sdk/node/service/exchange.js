@@ -8,36 +8,32 @@
  */
 import { randomUUID } from "node:crypto";
 import { isKey } from "../arguments.js";
-import { CODE_FAILED, MeshError, Refused } from "../errors.js";
+import { MeshError, Refused } from "../errors.js";
 import { BATCH_MS, Catalog, FORMAT, identityOf, own, readSchema } from "./catalog.js";
 import { splitRow, writeSchema } from "./catalog.js";
+import { checkBody, checkDue } from "./deferred.js";
 import { checkNextMigration, merge } from "./deploy.js";
 import { checkKeys } from "./foreign.js";
-import { HEADER_BYTES_MAX, addOutcome, findOutcome } from "./idempotency.js";
 import * as layout from "./layout.js";
 import { bytesOf, fromBytes, rangeOf, tablePrefix } from "./layout.js";
 import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
 import { Mismatch, at, findRoundedInteger, isPlainObject, isUnicode } from "./values.js";
 import { parseInstant, rawMember, readForeign, show, validateStrictly } from "./values.js";
-import { halfPair, writeArguments, writeStored } from "./values.js";
-import * as work from "./work.js";
+import { halfPair, writeArguments, writeInstant, writeStored } from "./values.js";
 
 export const CONFLICT = 409;
 export const END = '{"type":"end"}';
-const DATA = [layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK];
-const DERIVED = [
-    layout.INDEX,
-    layout.OUTCOME_BY_TIME,
-    layout.OUTCOME_BYTES,
-    layout.QUEUE,
-    layout.PART,
-];
+const DATA = [layout.FIELD, layout.TABLE];
+const DERIVED = [layout.INDEX, layout.PART];
+const NOUNS = { timer: "command", periodic: "periodic command", task: "task" };
+const TIMER_ID = "timer:"; // followed by the key
+const FAILURES_MAX = 1000; // ZN_WORK_ATTEMPTS_MAX
 const PARTS_MAX = 128;
 const TWICE = "appears twice in the file";
 
 /* A rule is a test, and what it wants. */
 export const OBJECT = [isPlainObject, "an object"];
-export const ARRAY = [Array.isArray, "an array"];
+const ARRAY = [Array.isArray, "an array"];
 export const INTEGER = [Number.isInteger, "an integer"];
 export const STRING = [(value) => typeof value === "string", "a string"];
 const FLAG = [(value) => typeof value === "boolean", "true or false"];
@@ -69,11 +65,15 @@ const countRecords = (store) => DATA.reduce((n, prefix) => n + store.count(...ra
 
 /* ---- from the checked copy to the service ---- */
 
-export const countLines = (store) => 2 + countRecords(store);
+export function countLines(world) {
+    const { items, keys } = world.count();
+    return 2 + countRecords(world.store) + items + keys;
+}
 
 /* The lines that an import sends to the service, after it has checked and migrated the file in
- * memory. They are those that `zmqnet export` would write for this store. */
-export function* linesOfStore(store) {
+ * memory. They are those that `zmqnet export` would write for this World. */
+export function* linesOfWorld(world) {
+    const { store } = world;
     const { format, version, fields } = readSchema(store);
     const fieldsText = rawMember(store.get(layout.SCHEMA), "fields");
     yield `{"type":"schema","format":${format},"version":${version},"fields":${fieldsText}}`;
@@ -85,11 +85,9 @@ export function* linesOfStore(store) {
             yield `{"type":"row","table":${JSON.stringify(name)},"key":${key},"value":${row}}`;
         }
     }
-    for (const item of work.itemsInOrder(store)) yield lineOf(item);
-    for (const [entry] of store.scan(...rangeOf(layout.OUTCOME_BY_TIME))) {
-        const key = fromBytes(entry.slice(9));
-        const time = work.timeText(layout.fromBigEndian(entry.slice(1, 9)));
-        const { code, hashes, reply } = findOutcome(store, key, 0);
+    for (const item of world.items()) yield lineOf(item);
+    for (const { key, time_us: timeUs, code, hashes, reply } of world.keys()) {
+        const time = writeInstant(timeUs);
         yield JSON.stringify({ type: "idempotency_key", key, time, code, hashes, reply });
     }
     yield END;
@@ -97,15 +95,15 @@ export function* linesOfStore(store) {
 
 function lineOf(item) {
     const head = { type: item.kind };
-    if (item.id.startsWith(`${work.TIMER}:`)) head.key = item.id.slice(work.TIMER.length + 1);
-    else if (item.kind !== work.PERIODIC) head.id = item.id;
+    if (item.id.startsWith(TIMER_ID)) head.key = item.id.slice(TIMER_ID.length);
+    else if (item.kind !== "periodic") head.id = item.id;
     const tail = {
-        due: work.timeText(item.dueUs),
+        due: writeInstant(item.due_us),
         failures: item.failures || undefined,
-        suspended: item.state === work.SUSPENDED || undefined,
-        error: item.why || undefined,
+        suspended: item.state === "suspended" || undefined,
+        error: item.error || undefined,
     };
-    const objects = [JSON.stringify(head), item.call, JSON.stringify(tail)];
+    const objects = [JSON.stringify(head), item.body, JSON.stringify(tail)];
     return `{${objects.map((text) => text.slice(1, -1))}}`;
 }
 
@@ -162,7 +160,8 @@ function checkLine(line) {
 
 /* Periodic commands do not count as data, and neither does an unfinished import. */
 export function checkEmpty(store, name) {
-    if (countRecords(store) > store.count(...work.PERIODIC_RANGE) && !readSchema(store).import)
+    const { items, periodic, keys } = store.ask({ admin: "count" });
+    if (countRecords(store) + items + keys > periodic && !readSchema(store).import)
         throw new Refused(
             CONFLICT,
             `${name} already has data, and an import needs an empty service. Nothing was ` +
@@ -198,7 +197,7 @@ export function beginImport(store, definition, id, header) {
             if (performance.now() > end) return false;
         }
     }
-    return true;
+    return store.ask({ admin: "clear" });
 }
 
 export function finishImport(store) {
@@ -233,7 +232,7 @@ export class Loader {
         if (type === "row") return this.#loadRow(line);
         if (type === "field") return this.#loadField(line);
         if (type === "idempotency_key") return this.#loadOutcome(line);
-        if (type in work.NOUNS) return this.#loadWork(line);
+        if (type in NOUNS) return this.#loadWork(line);
         const place = type === "schema" ? "first" : "last";
         throw new Mismatch(`must be the ${place} line`).at(`the line of the type ${type}`);
     }
@@ -291,23 +290,41 @@ export class Loader {
         if (!/^[\p{XID_Start}_]\p{XID_Continue}{0,254}$/u.test(name))
             throw new Mismatch("is not the name of a function").at(show(name));
         const tail = optional ? `,"optional":${JSON.stringify(optional)}` : "";
-        const call = `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
+        const body = `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
         if (!this.#isExport) this.#checkCall(kind, name, args);
+        const dueUs = "due" in line ? Math.max(parseTime(line, "due"), 0) : this.#nowUs;
+        const id = idOf(line);
+        checkBody(kind, name, body);
+        checkDue(kind, name, dueUs);
+        at(`the id ${show(id)}`, () =>
+            this.#put({
+                admin: "put_item",
+                id,
+                kind,
+                call: name,
+                body,
+                due_us: dueUs,
+                failures: Math.min(Math.max(line.failures ?? 0, 0), FAILURES_MAX),
+                error: Buffer.from(line.error ?? "").toString(), // without half of a pair
+                suspended: line.suspended,
+            }),
+        );
+    }
 
-        const dueUs = "due" in line ? parseTime(line, "due") : this.#nowUs;
-        const item = new work.Item(idOf(line), kind, name, call, dueUs);
-        item.state = line.suspended ? work.SUSPENDED : work.PENDING;
-        item.failures = Math.min(Math.max(line.failures ?? 0, 0), work.ATTEMPTS_MAX);
-        item.error = work.errorText(line.error ?? "");
-        if (work.find(this.#store, item.id))
-            throw new Mismatch(TWICE).at(`the id ${show(item.id)}`);
-        work.add(this.#store, item);
+    #put(request) {
+        try {
+            this.#store.ask(request);
+        } catch (error) {
+            if (!(error instanceof Refused)) throw error;
+            throw new Mismatch(
+                error.code === CONFLICT ? TWICE : "does not match the export format",
+            );
+        }
     }
 
     #checkCall(kind, name, args) {
-        const noun = kind === work.TIMER ? "command" : work.NOUNS[kind];
         if (!this.#definition.canRun(kind, name))
-            throw new Mismatch(`has no ${noun} ${name}`).at(this.#definition.name);
+            throw new Mismatch(`has no ${NOUNS[kind]} ${name}`).at(this.#definition.name);
         this.#definition.checkArguments(name, args);
     }
 
@@ -315,15 +332,9 @@ export class Loader {
         const { code, hashes, reply } = line;
         const [key, timeUs] = [parseKey(line), Math.max(parseTime(line, "time"), 0)];
         at(`the idempotency key ${show(key)}`, () => {
-            const isHash = (hash) => typeof hash === "string" && /^[0-9a-f]{24}$/.test(hash);
-            const hasHashes = [1, 2].includes(hashes.length) && hashes.every(isHash);
-            const fits = Buffer.byteLength(reply) + HEADER_BYTES_MAX <= layout.VALUE_BYTES_MAX;
-            if (!hasHashes || !fits || code < 0 || code >= CODE_FAILED)
-                throw new Mismatch("does not match the export format");
             if (!isUnicode(reply)) throw halfPair();
-            if (findOutcome(this.#store, key, 0)) throw new Mismatch(TWICE);
+            this.#put({ admin: "put_key", key, time_us: timeUs, code, hashes, reply });
         });
-        addOutcome(this.#store, key, { timeUs, code, hashes, reply }, 0);
     }
 }
 
@@ -339,8 +350,8 @@ function fillDefaults(given, parsed) {
 }
 
 function idOf(line) {
-    if (line.type === work.PERIODIC) return `${work.PERIODIC}:${line.call}`;
-    if ("key" in line) return `${work.TIMER}:${parseKey(line)}`;
+    if (line.type === "periodic") return `periodic:${line.call}`;
+    if ("key" in line) return TIMER_ID + parseKey(line);
     const { id = randomUUID() } = line;
     if (/^[\w.-]{1,255}$/.test(id)) return id;
     throw new Mismatch(`must have 1 to 255 characters from A-Za-z0-9._-, but it is ${show(id)}`).at(

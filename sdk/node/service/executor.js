@@ -1,30 +1,28 @@
 // SPDX-License-Identifier: MIT
 /*
  * Runs the calls of a service as transactions: docs/reference/service-protocol.md. Each public
- * method returns { code, reply }, where the code of a result is 0.
+ * method returns { code, reply }, where the code of a result is 0. The service core stands between
+ * the log and this file. It stores the outcomes of idempotency keys, and fires the timers.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { inspect, types } from "node:util";
-import { isKey, ownOptions } from "../arguments.js";
-import { CODE_FAILED, MeshError, Refused, STATUS, printError } from "../errors.js";
+import { AUTHORITIES, isKey, ownOptions } from "../arguments.js";
+import { CODE_FAILED, MeshError, Refused, STATUS } from "../errors.js";
 import { CANNOT_APPLY } from "../log.js";
 import * as admin from "./admin.js";
 import { Catalog, readSchema } from "./catalog.js";
 import { abandonContext, withContext } from "./context.js";
 import { BLOCKING_MS_MAX, Quarantine, TimeoutError, runCall, runWithin } from "./deadline.js";
 import { IMPORTING, isSame, merge, perform } from "./deploy.js";
-import { HEADER_BYTES_MAX, addOutcome, findOutcome, hashOf } from "./idempotency.js";
 import { REVISION, SCHEMA, VALUE_BYTES_MAX } from "./layout.js";
-import { Counters } from "./metrics.js";
 import { NotYet } from "./rows.js";
 import { Call } from "./state.js";
 import { WriteFailed } from "./store.js";
 import { Mismatch, UnknownField, findRoundedInteger, isPlainObject } from "./values.js";
 import { findInexactInteger, halfPair, isUnicode, writeArguments, writeResult } from "./values.js";
-import * as work from "./work.js";
+import { canonicalJson } from "./values.js";
 
 const MALFORMED = 400;
-const KEY_REUSED = 422;
 export const NOT_YET = 501; // the caller tries again
 /* The statuses of a command that the library has failed. */
 export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
@@ -36,6 +34,11 @@ const FORM = {
     code: MALFORMED,
     reply: 'a call is JSON of the form {"call": "name", "args": {...}}',
 };
+const REQUEST_FORM = {
+    code: MALFORMED,
+    reply: 'the request of an operator is JSON of the form {"admin": "name", ...}',
+};
+const REPEAT = { code: 0, reply: "" }; // which the core replaces with the first outcome
 const RUN_MS_MIN = 100; // a command that has waited for most of its timeout still gets this long
 const ANSWER_MS = 300; // at most this much of a timeout is reserved for reporting an interruption
 const NAME_CHARACTERS_MAX = 100;
@@ -85,32 +88,26 @@ export function textOf(error) {
     }
 }
 
-/* The arguments in the stored `call` of a timer or a task. Throws NotYet if they need a later
- * release, and Mismatch if they do not fit. */
-export function storedArguments(definition, call) {
-    const { call: name, args } = JSON.parse(call);
-    const rounded = findRoundedInteger(call);
-    if (rounded) throw new Mismatch(`would get a rounded value for ${rounded}`).at(name);
+/* The arguments in the stored `body` of a timer or a task. The release that has stored them has
+ * accepted them. So if this release does not, it throws NotYet, and the item waits for that one. */
+export function storedArguments(definition, body) {
     try {
+        const { call: name, args } = JSON.parse(body);
+        const rounded = findRoundedInteger(body);
+        if (rounded) throw new Mismatch(`would get a rounded value for ${rounded}`).at(name);
         return definition.checkArguments(name, args);
     } catch (error) {
-        throw isA(error, UnknownField) ? new NotYet(error.message) : error;
+        throw new NotYet(textOf(error));
     }
 }
 
-/* What the next dispatch must store after the step `fire`, if anything. */
-export function timerOutcome(claim, { code, reply }) {
-    if (![NOT_YET, CODE_FAILED, ...ABORTED].includes(code)) return undefined;
-    return work.outcomeOf(claim, code === NOT_YET ? work.POSTPONED : work.FAILED, reply);
-}
-
 /* Runs one call at a time. onFailure(name, error) gets each unexpected exception. Without
- * `runTimeout`, no command or query is interrupted. */
+ * `runTimeout`, no command, query or timer is interrupted. */
 export class Executor {
     /* Of the schema, as the last call saw it. */
     revision;
-    /* Gets the milliseconds until new work is due. That work has not committed yet. */
-    onDue = () => {};
+    /* Gets a sentence when an import begins, and when it finishes. */
+    onImport = () => {};
     quarantine; // undefined without a `runTimeout`
     #onFailure;
     #runTimeout;
@@ -123,7 +120,6 @@ export class Executor {
 
     constructor(definition, onFailure, runTimeout = undefined) {
         this.definition = definition;
-        this.counters = new Counters(definition);
         this.#onFailure = onFailure;
         this.#runTimeout = runTimeout;
         this.quarantine = runTimeout && new Quarantine(runTimeout);
@@ -134,28 +130,25 @@ export class Executor {
         return JSON.stringify({ ...step, secret: this.#secret });
     }
 
-    /* `body` is a Buffer or a string. `stamp` has the timeUs, term and index of the transaction.
-     * In a replica it also has timeoutMs, the time for which the caller still waits. */
-    execute(body, store, stamp) {
+    /* The `stamp` has the body as a Buffer or a string, its authority, and the timeUs, term and
+     * index of the transaction. Its timeoutMs is the time for which the caller still waits. */
+    execute(stamp, store) {
+        const { body, authority } = stamp;
+        if (authority === AUTHORITIES.timer) return this.#fire(String(body), store, stamp);
         const [message, rounded] = parse(body);
+        if (authority === AUTHORITIES.operator)
+            return admin.isRequest(message)
+                ? this.#attempt("the request", true, () => this.#administer(message, store, stamp))
+                : REQUEST_FORM;
         if (isCall(message, COMMAND_MEMBERS))
-            return this.#limited(message.call, body, store, stamp, () =>
+            return this.#limited(message.call, body, stamp, () =>
                 this.#command(message, rounded, store, stamp),
-            );
-        if (admin.isRequest(message))
-            return this.#attempt("the request", true, () =>
-                this.#administer(message, store, stamp),
             );
         const [given, secret] = [
             Buffer.from(typeof message?.secret === "string" ? message.secret : ""),
             Buffer.from(this.#secret),
         ];
         if (given.length !== secret.length || !timingSafeEqual(given, secret)) return FORM;
-        if (message.step === "fire") return this.#fire(message, store, stamp);
-        if (["dispatch", "settle"].includes(message.step))
-            return this.#attempt(`the step ${message.step}`, true, () =>
-                success(this.#dispatch(message, store, stamp)),
-            );
         const title =
             message.step === "migrate"
                 ? `migration ${readSchema(store).version + 1}`
@@ -164,17 +157,19 @@ export class Executor {
     }
 
     /* Returns CANNOT_APPLY for a query that another replica can answer. */
-    query(body, store) {
+    query({ body, authority }, store) {
         const [message, rounded] = parse(body);
         if (message?.schema === null && Object.keys(message).length === 1)
             return { code: 0, reply: store.get(SCHEMA) ?? "null" };
-        if (admin.isRequest(message))
-            return this.#attempt("the request", false, () =>
-                success(admin.answer(message, store, this.definition)),
-            );
+        if (authority === AUTHORITIES.operator) {
+            const answer = () => success(admin.answer(message, store, this.definition));
+            if (!admin.isRequest(message)) return REQUEST_FORM;
+            return this.#attempt("the request", false, answer);
+        }
         if (!isCall(message, QUERY_MEMBERS)) return FORM;
-        return this.#limited(message.call, body, store, undefined, () => {
+        return this.#limited(message.call, body, undefined, () => {
             const { call: name } = message;
+            if (this.definition.queries.has(name)) store.enter(name);
             const catalog = this.#currentCatalog(store);
             const isElsewhere = () =>
                 Object.values(catalog.schema.members).some((m) => m.queries.includes(name));
@@ -188,21 +183,28 @@ export class Executor {
         });
     }
 
+    /* The next run of a command with a cron expression, as addon/core.h wants it. */
+    nextTime({ number, afterUs }) {
+        const { functions, periodic } = this.definition;
+        const ms = periodic.get(functions[number].name).schedule.next(Math.floor(afterUs / 1000));
+        const reply = Buffer.alloc(8);
+        if (ms < Infinity) reply.writeBigUInt64LE(1000n * BigInt(ms));
+        return { code: 0, reply };
+    }
+
     /* Runs a caller's command or query within its time. A query has no `stamp`. The limit includes
      * the handling of an exception, whose getters are also code of the program. */
-    #limited(name, body, store, stamp, run) {
+    #limited(name, body, stamp, run) {
         const [isCommand, limitMs] = [stamp !== undefined, this.#runTimeout];
         const attempt = () => this.#attempt(name, isCommand, run);
-        if (!limitMs) return this.#counted(name, isCommand, attempt);
+        if (!limitMs) return attempt();
         const leftMs = stamp?.timeoutMs ?? Infinity;
         const callerMs = Math.max(RUN_MS_MIN, leftMs - Math.min(ANSWER_MS, leftMs / 4));
         const ms = Math.min(limitMs, callerMs);
-        return this.#counted(name, isCommand, () => {
-            if (!isCommand && this.quarantine.has(body)) return this.#quarantined(name);
-            const outcome = runCall(ms, limitMs, attempt);
-            if (!isCommand) this.quarantine.record(name, body, outcome === undefined);
-            return outcome ?? this.#interrupted(name, isCommand, store, ms);
-        });
+        if (!isCommand && this.quarantine.has(body)) return this.#quarantined(name);
+        const outcome = runCall(ms, limitMs, attempt);
+        if (!isCommand) this.quarantine.record(name, body, outcome === undefined);
+        return outcome ?? this.#interrupted(name, isCommand, ms);
     }
 
     #quarantined(name) {
@@ -212,28 +214,16 @@ export class Executor {
         return { code: CODE_FAILED, reply };
     }
 
-    #interrupted(name, isCommand, store, ms) {
+    #interrupted(name, isCommand, ms) {
         abandonContext();
         this.#call?.end();
         this.#call = undefined;
-        store.fail();
         const why =
             ms < this.#runTimeout
                 ? `it was interrupted at its deadline, after ${(ms / 1000).toFixed(1)} s. ` +
                   "To give it longer, raise the `timeout` of the call"
                 : `it was interrupted after ${ms / 1000} s, the service's limit. ${REMEDY}`;
         return this.#failure(name, isCommand, new TimeoutError(why), why);
-    }
-
-    #counted(name, isCommand, attempt) {
-        const startedAt = performance.now();
-        const outcome = attempt();
-        const { code } = outcome;
-        if (code === NOT_YET || code === CANNOT_APPLY) return outcome;
-        const hasFailed = code < 0 || code === CODE_FAILED;
-        const kind = isCommand ? "command" : "query";
-        this.counters.add(kind, name, startedAt, hasFailed, code > 0 && !hasFailed);
-        return outcome;
     }
 
     #attempt(name, isCommand, run) {
@@ -257,6 +247,12 @@ export class Executor {
 
     #command(message, rounded, store, stamp) {
         const { call: name, args = {}, key } = ownOptions(message);
+        const refusal = this.definition.commands.has(name) && store.enter(name);
+        if (refusal)
+            throw new Refused(
+                refusal,
+                `${name} is internal, so only the timers and tasks of the service can call it`,
+            );
         if (key !== undefined && !isKey(key))
             throw new Refused(
                 MALFORMED,
@@ -264,33 +260,11 @@ export class Executor {
             );
         if (key !== undefined) this.#checkValues(name, args, rounded);
         // A repeat gets its outcome even if this release would no longer accept the call.
-        const hash = key && hashOf(name, args);
-        const first = key && findOutcome(store, key, stamp.timeUs);
-        if (first && !first.hashes.includes(hash))
-            throw new Refused(
-                KEY_REUSED,
-                "this key was used for another command or other arguments",
-            );
-        if (first) return first;
-
+        if (key && store.isRepeat(key, canonicalJson([name, args]), false)) return REPEAT;
         const call = new Call(this.definition, store, this.#currentCatalog(store), true);
         const command = this.#prepare(message, rounded, this.definition.commands);
-        if (key === undefined) return { code: 0, reply: this.#run(command, call, stamp) };
-        let outcome;
-        try {
-            outcome = { code: 0, reply: this.#run(command, call, stamp) };
-        } catch (error) {
-            outcome = refusalOf(error);
-            if (!outcome || outcome.code === NOT_YET) throw error;
-            store.refuseButCommit();
-        }
-        const size = Buffer.byteLength(outcome.reply);
-        if (size > VALUE_BYTES_MAX - HEADER_BYTES_MAX)
-            throw new Mismatch(`has ${size} bytes, which is too much to store with a key`).at(
-                "the result",
-            );
-        addOutcome(store, key, { ...outcome, timeUs: stamp.timeUs, hashes: [hash] });
-        return outcome;
+        if (key && store.isRepeat(key, "", true)) return REPEAT;
+        return { code: 0, reply: this.#run(command, call, stamp) };
     }
 
     #checkValues(name, args, rounded) {
@@ -358,7 +332,6 @@ export class Executor {
                     `has ${Buffer.byteLength(reply)} bytes, but the limit is 1 MiB`,
                 ).at("the result");
             if (stamp) call.commit(this.#warnedBytes);
-            this.#reportDue(call.firstDueUs, stamp);
             return reply;
         } catch (error) {
             if (isUnicode(refusalOf(error)?.reply ?? "")) throw error;
@@ -372,77 +345,32 @@ export class Executor {
     #administer(request, store, stamp) {
         const catalog = this.#storedCatalog(store);
         const result = admin.perform(request, store, this.definition, catalog, stamp.timeUs);
-        if (!this.#storedCatalog(store).schema.import) this.onDue(0);
+        if (request.admin === "begin_import" && result)
+            this.onImport("an operator has begun an import. No calls run until it has finished");
+        if (request.admin === "finish_import") this.onImport("an operator has finished an import");
         return success(result);
     }
 
-    /* ---- timers and tasks: the steps of the scheduler ---- */
-
-    #reportDue(dueUs, stamp) {
-        if (dueUs < Infinity) this.onDue((dueUs - stamp.timeUs) / 1000);
-    }
-
-    /* With `is_full`, it does nothing that needs more space. Without `slots`, it claims no items.
-     * The step `settle` has only the outcomes of a former leader. */
-    #dispatch(step, store, { term, timeUs: nowUs }) {
-        const { attempts, intervalsUs } = this.definition;
-        const { schema } = this.#storedCatalog(store);
-        const reply = { time_us: nowUs, next_us: null, claims: [], suspended: [] };
-        if (schema.import) return reply;
-        const outcomes = step.outcomes.map((o) => (step.is_full ? { ...o, error: "" } : o));
-        const suspended = outcomes.map((outcome) => work.settle(store, outcome, attempts, nowUs));
-        if (step.step === "dispatch")
-            suspended.push(...work.recover(store, new Set(step.held), term, nowUs));
-        reply.suspended = work.reportSuspensions(suspended.filter(Boolean));
-        if (!step.slots) return reply;
-
-        const announced = Object.values(schema.members).flatMap((member) => member.periodic ?? []);
-        if (!step.is_full) work.declarePeriodic(store, intervalsUs, announced, nowUs);
-        const slots = new Map(Array.from(attempts.keys(), (fn) => [fn, work.BATCH_MAX]));
-        for (const [name, freeN] of Object.entries(step.slots))
-            slots.set(work.functionOf(work.TASK, name), freeN);
-        reply.claims = work.claimDue(store, slots, step.takes_suspect, term, nowUs);
-        reply.next_us = work.nextDueUs(store, slots, step.takes_suspect);
-        return reply;
-    }
-
-    /* The reply is whether the timer has ended. A command may have cancelled or replaced the timer
-     * since it was claimed. */
-    #fire({ id, serial }, store, stamp) {
-        const item = work.find(store, id);
-        if (item?.serial !== serial || item.state !== work.RUNNING) return success(true);
-        if (stamp.timeoutMs < BLOCKING_MS_MAX + ANSWER_MS) return success(false);
-        const run = () => this.#runTimer(item, store, stamp);
-        return this.#counted(item.name, true, () => this.#attempt(item.name, true, run));
-    }
-
-    #runTimer(item, store, stamp) {
+    /* Runs the stored call of a timer or a periodic command. */
+    #fire(body, store, stamp) {
         const { definition } = this;
-        const call = new Call(definition, store, this.#currentCatalog(store), true);
-        const command = (state) =>
-            definition.commands.get(item.name).call(state, storedArguments(definition, item.call));
-        const run = () => this.#run(command, call, stamp);
-        const finish = () => work.finishTimer(store, item, definition.intervalsUs, stamp.timeUs);
-        // First, so that the command can set a timer with the same key.
-        this.#reportDue(finish(), stamp);
-        try {
-            // An interruption skips the cleanup of #run(), so the context and the call end here.
-            if (stamp.timeoutMs) withContext(call, stamp, () => runWithin(BLOCKING_MS_MAX, run));
-            else run();
-            return success(true);
-        } catch (error) {
-            const refusal = refusalOf(error);
-            if (!refusal || refusal.code === NOT_YET) throw error;
-            store.refuseButCommit();
-            finish();
-            printError(
-                `${definition.name}: ${item.name} has refused its timer (${item.id}) with the ` +
-                    `code ${refusal.code}: ${refusal.reply}`,
-            );
-            return refusal;
-        } finally {
-            call.end();
-        }
+        const { call: name } = JSON.parse(body);
+        return this.#attempt(name, true, () => {
+            const call = new Call(definition, store, this.#currentCatalog(store), true);
+            const command = (state) =>
+                definition.commands.get(name).call(state, storedArguments(definition, body));
+            const run = () => this.#run(command, call, stamp);
+            try {
+                // An interruption skips the cleanup of #run(), so the context and the call end here.
+                if (!this.#runTimeout) run();
+                else withContext(call, stamp, () => runWithin(BLOCKING_MS_MAX, run));
+                return success(null);
+            } catch (error) {
+                throw isA(error, Mismatch) && error.isOfStored ? new NotYet(error.message) : error;
+            } finally {
+                call.end();
+            }
+        });
     }
 
     /* ---- the stored schema ---- */
@@ -497,8 +425,6 @@ export class Executor {
                 cause: error,
             });
         }
-        // These steps may add or remove work.
-        if (["announce", "migrate"].includes(step.step)) this.onDue(0);
         return success(null);
     }
 }

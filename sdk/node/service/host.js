@@ -117,6 +117,7 @@ export class Host {
 
     close() {
         this.#closing.abort();
+        this.#replica?.beginStop(); // the program may now close what its tasks need
         for (const service of this.#services) service.isClosed = true;
         return this.#running;
     }

@@ -94,12 +94,17 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
     queries?: Queries & NoInfer<Checked<Args>> & ThisType<ReadonlyState<State>>;
     /**
      * Commands that also run by themselves, without arguments: `{ purge: 3600000 }`. An interval is
-     * in milliseconds, from 10 ms to 10 years.
+     * in milliseconds, from 10 ms to 10 years. For other schedules, see {@link Periodic}. A periodic
+     * command is internal by default.
      *
      * The first run is one interval after the deploy. Restarts and later deploys keep the schedule.
-     * After an outage the command runs once, however many intervals have passed.
+     * After an outage the command runs once, however many intervals have passed. A run that fails
+     * never ends the schedule.
      */
-    periodic?: { [Name in keyof NoInfer<Commands>]?: number };
+    periodic?: { [Name in keyof NoInfer<Commands>]?: number | Periodic };
+    /** The commands that only the service's own timers and tasks may call. Any other caller is
+     * refused with the code 403. */
+    internal?: readonly (keyof NoInfer<Commands>)[];
     /**
      * Functions that may have side effects, and may be async. A command starts one with
      * {@link enqueue}. It then runs at least once, in the process of the leader. It runs outside of
@@ -119,6 +124,28 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
     /** Renames fields and tables without touching their data: `{ newName: "oldName" }`. */
     storedAs?: { [Name in keyof NoInfer<State>]?: string };
 }
+
+/** The schedule of a periodic command: an interval, or a cron expression. */
+export type Periodic = (
+    | {
+          /** The interval, in milliseconds. */
+          every: number;
+          cron?: never;
+          timezone?: never;
+      }
+    | {
+          /** Five fields, as in "0 3 * * *": minute, hour, day, month and day of the week. When the
+           * clocks change, a time that is skipped runs at the end of the gap, and a time that occurs
+           * twice runs the first time. With `*` in the hour, the command follows the clock. */
+          cron: string;
+          /** A name such as "Europe/Berlin". The default is "UTC". */
+          timezone?: string;
+          every?: never;
+      }
+) & {
+    /** If false, any client may also call the command. */
+    internal?: boolean;
+};
 
 declare const methods: unique symbol;
 
@@ -202,7 +229,7 @@ export class Failed extends MeshError {}
  *
  * The timer exists only if the calling command commits. It never fires before its time, by the
  * log's clock, and its command commits exactly once. That command is interrupted after 5 seconds.
- * If it fails, it is retried, and is suspended after 5 attempts. A refusal ends the timer.
+ * If it fails, it is retried for about three days, and is then suspended. A refusal ends the timer.
  *
  * @example
  * ```ts
@@ -255,16 +282,18 @@ export interface Task<Own = any> {
     readonly id: string;
     /** 1, plus the number of attempts that have failed. A repeat after a crash does not count. */
     readonly attempt: number;
-    /** Aborted at the timeout, or 5 seconds after the replica has begun to stop. Pass it to
-     * `fetch()` and similar functions, because nothing else can stop a task that is waiting. */
+    /** Aborted at the timeout, when the replica no longer leads, and 5 seconds after it has begun to
+     * stop or to hand over. The function's result is then ignored. Pass the signal to `fetch()` and
+     * similar functions, because nothing else can stop a task that is waiting. */
     readonly signal: AbortSignal;
-    /** A handle for calling the task's own service, which also works in a sandbox. A retry of the
-     * task repeats its calls, so each command must tolerate a repeat. */
+    /** A handle for calling the task's own service, which also works in a sandbox. It may call
+     * internal commands. A retry of the task repeats its calls, so each command must tolerate a repeat. */
     readonly service: Own;
 }
 
 /** The attempt fails if the function throws or rejects. Its result is ignored. It is interrupted if
- * it blocks the event loop for 5 seconds before its first `await`. */
+ * it blocks the event loop for 5 seconds before its first `await`. Each attempt starts in an
+ * async context of its own, so it inherits nothing from an `AsyncLocalStorage`. */
 export type TaskFunction<Args, Own> = (this: void, args: Args, task: Task<Own>) => unknown;
 
 /** A task with its own limits instead of the defaults. */
@@ -274,11 +303,87 @@ export interface TaskOptions<Args, Own> {
      * one day. An attempt that takes longer counts as failed. */
     timeout?: number;
     /** How many attempts of this task the leader runs at a time: 1 to 1000, by default 10. An
-     * attempt no longer counts after its timeout. */
+     * attempt counts until its promise settles, even after its timeout. */
     concurrency?: number;
-    /** The number of failures after which the task is suspended: 1 to 1000, by default 5. The delay
-     * after a failure starts at one second, and doubles up to one hour. */
+    /** The number of failures after which the task is suspended: 1 to 1000, by default 110, which
+     * last for about three days. The delay after a failure starts at one second, and doubles up to
+     * one hour. Jitter shortens it by up to half. */
     attempts?: number;
+    /** How many attempts may start per second. By default there is no limit. */
+    rate?: number;
+}
+
+/** A task throws this to choose the time of its next attempt, as for a `Retry-After` header. The
+ * attempt counts as a failure. */
+export class Retry extends Error {
+    /** @param after a time, or a delay in milliseconds */
+    constructor(after: Date | number, text?: string);
+    readonly after: Date | number;
+}
+
+/** A task throws this if no retry can succeed. The task is then suspended at once. */
+export class PermanentFailure extends Error {}
+
+/** A stored timer or task. */
+export interface WorkItem {
+    /** The id of the item. For a timer with a key, the id is "timer:KEY". */
+    id: string;
+    kind: "timer" | "periodic" | "task";
+    /** The name of the command or the task. */
+    call: string;
+    args: Record<string, unknown>;
+    state: "pending" | "running" | "suspended";
+    /** The time of its next attempt or of its suspension, such as "2030-01-01T12:00:00Z". */
+    due: string;
+    /** The number of attempts that have failed. */
+    failures: number;
+    /** Why the last attempt has failed, or "". */
+    error: string;
+}
+
+/** The numbers of the stored timers or tasks of one function. */
+export interface BacklogRow extends Pick<WorkItem, "kind" | "call"> {
+    pending: number;
+    /** The pending items whose time has come. */
+    due: number;
+    running: number;
+    /** The items that have failed at least five times, and are still being retried. */
+    failing: number;
+    /** The items that wait for a release that can read them. */
+    waiting: number;
+    suspended: number;
+    /** For how long the oldest pending item has been due, in microseconds. */
+    lateUs: number;
+    /** Whether the release that has answered lacks the function. */
+    isMissing: boolean;
+}
+
+/** Selects timers and tasks. "failing" includes the suspended items. "future" selects the timers
+ * for an absolute time that were set before the clock was reset, in what is now the future. */
+export type WorkState = WorkItem["state"] | "failing" | "future" | "any";
+
+/** Some items by their ids, the items of one command or task, or the items of all functions. */
+export type WorkSelection = { ids: readonly string[] } | { call: string } | { all: true };
+
+/** What `zmqnet work`, `retry`, `discard` and `reset-clock` do. These calls need a key with the
+ * right `operate`, or the replica's local socket. The leader logs each change. */
+export interface Operator {
+    /** Returns a row for each function that has stored work. */
+    backlog(): Promise<BacklogRow[]>;
+    /** Returns the items in a state, by default "failing", with the earliest first. */
+    work(options?: { state?: WorkState; call?: string }): Promise<WorkItem[]>;
+    /** Makes failed items due now, with all of their attempts, and returns their number. `call` and
+     * `all` select the items that are failing or suspended.
+     * @throws {Refused} if an id is unknown, or if its item has not failed */
+    retry(selection: WorkSelection): Promise<number>;
+    /** Deletes items, and returns their number. `call` and `all` select the items in `state`, by
+     * default "suspended". A running task is not interrupted.
+     * @throws {Refused} if an id is unknown */
+    discard(selection: WorkSelection & { state?: WorkState }): Promise<number>;
+    /** Sets the log's time back to the clocks of the majority, and returns by how many milliseconds
+     * it went back. Correct those clocks first. Timers that have fired and idempotency keys that
+     * have expired are not restored. */
+    resetClock(): Promise<number>;
 }
 
 /** A member of `tasks`. */
@@ -542,7 +647,8 @@ export type Returned<T> = T extends void ? null : T;
  * most once. It can reject with these errors:
  *
  * - `Refused`: the method refused the call, or zmqnet did. zmqnet uses the codes 400 (the arguments
- *   do not fit), 409 (a duplicate in a unique index), 422 (the `key` was used for a different call)
+ *   do not fit), 403 (the command is internal),
+ *   409 (a duplicate in a unique index), 422 (the `key` was used for a different call)
  *   and 501 (the leader's release still lacked the command at the timeout)
  * - {@link Failed}: the command failed, and nothing was changed
  * - `Unknown`: the call timed out, and the command may have committed or may still commit. It is
@@ -592,6 +698,8 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods>
     /** The client through which this handle makes its calls. Use it for `backup()` and
      * `status()`. */
     readonly client: Client;
+    /** Lists, retries and discards timers and tasks, and resets the clock. */
+    readonly operator: Operator;
     /**
      * Get the health of the service: a verdict, the machines, and the problems. Any worker may call
      * this method, also before the service is ready, and without a majority.

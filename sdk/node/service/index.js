@@ -5,36 +5,36 @@
  *
  *     backups       openBackup(), which reads a backup with a definition
  *     testing       sandbox(), which runs a service in a unit test
+ *     world         the service core and the record store without a log
  *     opening       open() and openAll(), and their options
  *     reports       sql() and exportData(), which run the command
  *     calls         commands, queries and watches, with their retries
+ *     operator      `service.operator`, and how it shows timers and tasks
  *     host          runs the replica while this worker is elected; the leader's jobs
  *     election      which worker that is: the locks and files in the service's directory
  *     replica       the running replica: its transactional logs, and the steps of their deploys
- *     scheduler     decides when the leader runs timers and tasks
- *     tasks         runs the attempts of tasks
+ *     tasks         runs the attempts of tasks, as the service core orders
  *
  *     executor      runs each call as a transaction, and turns exceptions into outcomes
- *     admin         the requests of the operator's tools
+ *     admin         the requests of an import
  *     exchange      import
- *     metrics       counters, and their text for /metrics
  *     deferred      setTimer(), cancelTimer() and enqueue()
- *     idempotency   idempotency keys
  *     deploy        how a release takes effect: new fields, indexes and migrations
  *     state         `this` of a call, its commit, and removed fields
  *     definition    service()
+ *     cron          the times of a cron expression
+ *     importing     which modules are calling, and when their import has finished
  *     declarations  table() and index()
  *     tables        tables, indexes and ranges, as a call sees them
  *     rows          the rows that a call has used, and their changes
  *     journal       the writes before the commit, and scans that do not see them
  *     reachable     which rows a command can still change
  *
- *     work          the stored timers and tasks
  *     catalog       the stored schema, and the entries of stored indexes
  *     foreign       the fields that Python has created, and what Node.js would misread in them
  *     layout        the keys of the records
  *     values        values to JSON and back
- *     store         the record store, in a log or in memory
+ *     store         the record store and the service core, during a transaction
  *     deadline      interrupts code that blocks the event loop
  *     watchdog      kills the process if a timer or a task has frozen it
  *     context       context()

@@ -2,7 +2,8 @@
 /*
  * The keys of a service's records, as strings with one character for each byte. The package for
  * Python uses the same bytes, and they are on disk, so they must never change.
- * docs/reference/service-protocol.md specifies them.
+ * docs/reference/service-protocol.md specifies them. The first bytes b, e, k, n, q and w belong to
+ * the service core.
  */
 import { types } from "node:util";
 import { addon } from "../addon.cjs";
@@ -11,14 +12,8 @@ import { Mismatch, describe, halfPair, isUnicode } from "./values.js";
 export const SCHEMA = "s";
 export const REVISION = "r"; // a hash of the schema, so that a call notices a change cheaply
 export const FIELD = "f";
-export const OUTCOME = "k"; // by idempotency key
-export const OUTCOME_BY_TIME = "e";
-export const OUTCOME_BYTES = "b";
 export const TABLE = "t";
 export const INDEX = "i";
-export const WORK = "w"; // a timer or a task, by its id
-export const QUEUE = "q";
-export const LAST_SERIAL = "n";
 export const PART = "p"; // of a long line, during an import
 
 export const KEY_BYTES_MAX = 4096; // ZMQNET_RECORD_KEY_MAX
@@ -33,15 +28,12 @@ export const bytesOf = (text) =>
 
 export const fromBytes = (bytes) => Buffer.from(bytes, "latin1").toString();
 
-export function bigEndian(number, length) {
+function bigEndian(number, length) {
     let bytes = "";
     for (let rest = number; bytes.length < length; rest = Math.floor(rest / 256))
         bytes = String.fromCharCode(rest % 256) + bytes;
     return bytes;
 }
-
-export const fromBigEndian = (bytes) =>
-    Array.from(bytes).reduce((number, byte) => 256 * number + byte.charCodeAt(0), 0);
 
 export const tablePrefix = (storedName) => TABLE + encodePart(storedName);
 export const indexPrefix = (id) => INDEX + bigEndian(id, 4);

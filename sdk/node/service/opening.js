@@ -2,12 +2,19 @@
 /* open() and openAll(), and how their options and the environment become settings. */
 import { resolve } from "node:path";
 import { addon } from "../addon.cjs";
-import { SERVICE_RULES, checkBackups, checkOptions, ownOptions } from "../arguments.js";
+import {
+    AUTHORITIES,
+    SERVICE_RULES,
+    checkBackups,
+    checkOptions,
+    ownOptions,
+} from "../arguments.js";
 import { printError } from "../errors.js";
-import { makeCaller } from "./calls.js";
+import { makeCaller, operatorOf } from "./calls.js";
 import { own } from "./catalog.js";
 import { Definition } from "./definition.js";
 import { Host } from "./host.js";
+import { watchImports } from "./importing.js";
 import { routesTo, places } from "./reports.js";
 import { isPlainObject } from "./values.js";
 
@@ -120,18 +127,23 @@ export async function start(definitions, options) {
         );
     const host = new Host(hosted, settings);
     const { timeout = TIMEOUT_MS } = ownOptions(options);
+    const whenImported = watchImports(start);
+    const callerOf = (service, authority) =>
+        makeCaller(service.definition, service, ownOptions({ timeout, authority }));
     for (const service of hosted)
-        service.caller = makeCaller(service.definition, service, ownOptions({ timeout }));
+        Object.assign(service, { whenImported, taskCaller: callerOf(service, AUTHORITIES.task) });
     await host.open();
     for (const { client, program } of hosted) places.set(client, routesTo(settings, program));
-    return hosted.map(({ caller, client, program }) => ({
-        ...caller,
-        client,
+    return hosted.map((service) => ({
+        ...callerOf(service, AUTHORITIES.ordinary),
+        client: service.client,
+        operator: operatorOf(service, timeout),
         get isReplica() {
             return host.isReplica;
         },
-        health: async (given) => host.health(program, checkOptions(given, ["timeout"]).timeout),
-        whileLeading: (task) => host.whileLeading(program, task),
+        health: async (given) =>
+            host.health(service.program, checkOptions(given, ["timeout"]).timeout),
+        whileLeading: (task) => host.whileLeading(service.program, task),
         close: () => host.close(),
         [ASYNC_DISPOSE]: () => host.close(),
     }));

@@ -6,9 +6,7 @@ import { CODE_FAILED, MeshError, Refused, STATUS, errorOf, printError } from "..
 import { Replica } from "../nodes.js";
 import { Release, failureOf } from "./deploy.js";
 import { ABORTED, Executor, SCHEMA_QUERY } from "./executor.js";
-import { render, samplesOf } from "./metrics.js";
-import { Scheduler } from "./scheduler.js";
-import { LogStore } from "./store.js";
+import { Store } from "./store.js";
 import { Runner } from "./tasks.js";
 import { withExcuse } from "./watchdog.js";
 
@@ -18,8 +16,6 @@ export const ASK_MS = 1000;
 const STEPS_CHANNEL = 254;
 export const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
 const REVIEW_MS = 1000; // while a migration or an import is pending, or the replica is joining
-const METRICS_MS = 1000;
-const BACKLOG_QUERY = '{"admin":"backlog"}';
 export const STARTING = "the service is starting";
 const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
 const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
@@ -30,9 +26,9 @@ const NO_HANDLER =
     "this replica has no message handler. To call its replicated log, " +
     "use `zmqnet send --ordered`, or ordered=1 over HTTP";
 
-function transactionsOf(executor, recordsBytesMax) {
+function transactionsOf(executor, runner, { definition, isPaused, recordsBytesMax }) {
     const inStore = (run) => (request, native, log) => {
-        const store = new LogStore(native, log);
+        const store = new Store(native, log);
         try {
             const { code, reply } = withExcuse(true, () => run(request, store));
             return code === 0 ? reply : { code, reply };
@@ -43,11 +39,15 @@ function transactionsOf(executor, recordsBytesMax) {
             store.end();
         }
     };
-    return new Transactions(
-        inStore((request, store) => executor.execute(request.body, store, request)),
-        inStore((query, store) => executor.query(query.body, store)),
+    return new Transactions({
+        execute: inStore((request, store) => executor.execute(request, store)),
+        query: inStore((query, store) => executor.query(query, store)),
+        nextTime: (question) => executor.nextTime(question),
+        runner,
+        functions: definition.functions,
+        isPaused,
         recordsBytesMax,
-    );
+    });
 }
 
 export class RunningReplica {
@@ -55,7 +55,6 @@ export class RunningReplica {
     waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
     #services;
     #replica;
-    #metricsAt;
     #failure;
 
     /* `hosted` are the services of the Host. */
@@ -69,7 +68,6 @@ export class RunningReplica {
                 ),
         );
         const options = settings.ofReplica;
-        this.#metricsAt = options.http ? 0 : Infinity;
         this.#replica = new Replica(settings.peers, settings.name, {
             ...options,
             key: settings.keyFile,
@@ -78,9 +76,9 @@ export class RunningReplica {
         });
         this.#replica.setReady(false);
         for (const service of this.#services) service.start(this.#replica);
-        this.#replica.on("leadership", (leadership) =>
-            this.service(leadership.log).lead(leadership),
-        );
+        this.#replica.on("leadership", (leadership) => {
+            this.service(leadership.log).leadership = leadership;
+        });
         this.#replica.on("error", (error) => (this.#failure = error));
         this.#replica.on("logEvent", ({ kind, fatal, text }) => {
             const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
@@ -102,9 +100,13 @@ export class RunningReplica {
         return Object.fromEntries(known.map(({ name, schema }) => [name, schema]));
     }
 
+    beginStop() {
+        for (const { runner } of this.#services) runner.beginStop();
+    }
+
     /* The replica serves until the tasks have ended, because they may make calls. */
     async stop() {
-        await Promise.all(this.#services.map(({ scheduler }) => scheduler?.stop()));
+        await Promise.all(this.#services.map(({ runner }) => runner.stop()));
         await this.#replica.close();
     }
 
@@ -113,12 +115,8 @@ export class RunningReplica {
     async tend() {
         if (this.#failure) throw this.#failure;
         const progress = await Promise.all(this.#services.map((service) => service.tend()));
-        if (performance.now() > this.#metricsAt) {
-            const samples = await Promise.all(this.#services.map((service) => service.samples()));
-            this.#replica.setMetrics(render(samples.flat()));
-            this.#metricsAt = performance.now() + METRICS_MS;
-        }
         if (!this.isReady) this.#checkReadiness();
+        if (this.isReady) for (const service of this.#services) service.startWork();
         return progress.includes(true);
     }
 
@@ -172,7 +170,7 @@ class RunningService {
     isReady = false; // it has been, and then stays so
     waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
     schema; // as last read
-    scheduler; // undefined if the service is paused
+    runner;
     #hosted;
     #executor;
     #release;
@@ -180,7 +178,7 @@ class RunningService {
     #plan = { waitsFor: STARTING };
     #isMember = false; // it keeps the state. A replica that joins does so only later
     #reviewed = {}; // the revision, and the time
-    #backlog = []; // as last read
+    #hasStartedWork = false;
     #lastStep = Promise.resolve();
 
     constructor(hosted, release) {
@@ -192,38 +190,29 @@ class RunningService {
             (name, error) => printError(`${hosted.definition.name}: ${name} has failed:`, error),
             hosted.runTimeout,
         );
+        this.#executor.onImport = (text) => printError(`${this.name}: ${text}`);
+        this.runner = new Runner(hosted.definition, hosted.taskCaller);
     }
 
     /* The options of its log. */
     logIn(dataDir) {
-        const { program, replace, restore, restoreAsCopy, backups, recordsBytesMax } = this.#hosted;
-        const state = transactionsOf(this.#executor, recordsBytesMax);
+        const { program, replace, restore, restoreAsCopy, backups } = this.#hosted;
+        const state = transactionsOf(this.#executor, this.runner, this.#hosted);
         return { state, dataDir, log: program, program, replace, restore, restoreAsCopy, backups };
     }
 
     start(replica) {
-        const { definition, caller, isPaused } = this.#hosted;
         this.#replica = replica;
         this.#reportProblem();
-        if (isPaused)
-            return printError(`${this.name}: timers and tasks are paused in this process`);
-        const runner = new Runner(definition, caller, this.#executor.counters);
-        this.scheduler = new Scheduler(this, this.#executor, runner);
+        if (this.#hosted.isPaused)
+            printError(`${this.name}: timers and tasks are paused in this process`);
     }
 
-    lead(leadership) {
-        this.leadership = leadership;
-        this.#executor.onDue(0);
-    }
-
-    async samples() {
-        try {
-            if (this.#isMember && this.#leader) this.#backlog = await this.#read(BACKLOG_QUERY);
-        } catch (error) {
-            if (!(error instanceof MeshError)) throw error;
-        }
-        const { counters } = this.#executor;
-        return [...samplesOf(this.name, counters, this.#backlog, this.#hosted.isPaused)];
+    /* Does nothing before the release has taken effect. */
+    startWork() {
+        if (!this.isReady || this.#hasStartedWork) return;
+        this.#hasStartedWork = true;
+        this.#hosted.whenImported().then(() => this.runner.startWork());
     }
 
     get #leader() {
@@ -239,25 +228,13 @@ class RunningService {
         return this.#replica.append(this.#executor.entryOf(step), { log: this.name, timeout });
     }
 
-    /* ---- what the scheduler needs ---- */
-
     /* Whether the replica leads, and its release has taken effect. */
     get isLeading() {
         return this.isReady && this.leadership?.signal.aborted === false;
     }
 
-    /* Returns { code, reply }. Without an outcome, the code is the negative status of the error. */
-    async appendStep(step, timeout) {
-        try {
-            return { code: 0, reply: String((await this.#append(step, timeout)).reply) };
-        } catch (error) {
-            if (!(error instanceof MeshError)) throw error;
-            return { code: error.code ?? error.status, reply: error.message };
-        }
-    }
-
     /* To the leader, wherever it is. */
-    async sendStep(step) {
+    async #sendStep(step) {
         const leader = this.#leader;
         if (!leader) throw errorOf(STATUS.ENOLEADER, "there is no leader");
         const message = JSON.stringify({ ...step, service: this.name });
@@ -268,13 +245,12 @@ class RunningService {
 
     /* As RunningReplica.tend(). */
     async tend() {
-        this.scheduler?.checkClock();
         this.#reportProblem();
         if (!this.#isReviewDue()) return false;
         try {
             await this.#review();
             if (!this.#plan.step) return false;
-            await this.sendStep(this.#plan.step);
+            await this.#sendStep(this.#plan.step);
             return true;
         } catch (error) {
             if (!(error instanceof MeshError) || error.status === STATUS.ECONFIG) throw error;
@@ -310,9 +286,7 @@ class RunningService {
         this.#isMember = names.includes(replica.name);
         this.waitsFor = plan.waitsFor;
         this.#reportProblem();
-        if (this.isReady || plan.waitsFor) return;
-        this.isReady = true;
-        this.#executor.onDue(0);
+        if (!plan.waitsFor) this.isReady = true;
     }
 
     /* A log has room for one problem of its program, so this chooses the most important one. */

@@ -16,7 +16,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart } from "./layout.js";
 import { budgetBytes, keepReachable } from "./reachable.js";
 import { BINARY, REVERSE } from "./store.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
-import { writeStored } from "./values.js";
+import { atStored, writeStored } from "./values.js";
 
 export const MISSING = Symbol("there is no such row");
 const UNREAD = Symbol("the row has not been decoded yet");
@@ -145,7 +145,9 @@ export class Rows {
 
     keyOf(row) {
         const { name, storedName } = this.type;
-        return at(`a stored key of ${name}`, () => this.call.catalog.read(storedName, row.keyText));
+        return atStored(`a stored key of ${name}`, () =>
+            this.call.catalog.read(storedName, row.keyText),
+        );
     }
 
     valueOf(row) {
@@ -158,7 +160,7 @@ export class Rows {
             }
             return row.value;
         }
-        row.value = at(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
+        row.value = atStored(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
         if (this.#isWritable) {
             if (typeof row.value === "object" && row.value !== null)
                 this.call.decoded.add(row.value);
@@ -378,7 +380,7 @@ export class Rows {
         if (text === undefined) {
             if (row.isListed) store.delete(prefix + row.key);
         } else if (text !== row.stored || row.wasDeleted) {
-            if (schema && text !== row.stored) validate(schema, this.#withoutUndeclared(row.value));
+            if (schema && text !== row.stored) this.#validate(row);
             const record = `${row.keyText}\n${text}`;
             catalog.checkWrite(storedName, text, row.stored);
             catalog.checkWrite(storedName, row.keyText);
@@ -386,6 +388,24 @@ export class Rows {
             store.put(prefix + row.key, record);
         }
         if (text !== row.stored || row.moved) this.#updateIndexes(row, text);
+    }
+
+    /* If the row was already invalid, another release has written it, and the command is not to
+     * blame. */
+    #validate({ value, stored }) {
+        const { schema } = this.type;
+        try {
+            validate(schema, this.#withoutUndeclared(value));
+        } catch (error) {
+            if (error instanceof Mismatch && stored !== undefined) {
+                try {
+                    this.checkStored(stored);
+                } catch {
+                    error.isOfStored = true;
+                }
+            }
+            throw error;
+        }
     }
 
     /* Returns the stored text if the row has not changed. The comparison is with the original as

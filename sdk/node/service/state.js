@@ -8,7 +8,7 @@ import { FIELD, bytesOf, endOf, tablePrefix } from "./layout.js";
 import { Rows, checkValueSize } from "./rows.js";
 import { BINARY, ENDED } from "./store.js";
 import { Index, Table } from "./tables.js";
-import { at, readStored, writeStored } from "./values.js";
+import { at, atStored, readStored, writeStored } from "./values.js";
 
 const LARGE_FIELD_BYTES = 16 << 10;
 const CALL = Symbol("the call behind `this`");
@@ -32,8 +32,6 @@ const HANDLER = {
 /* One run of a command, a query or a migration. */
 export class Call {
     isMigration = false;
-    /* Of the timers and tasks that it has added. */
-    firstDueUs = Infinity;
     /* The objects that were read as rows. */
     decoded = new WeakSet();
     /* Checked at the commit, so that a command can swap the values of two rows. */
@@ -68,7 +66,7 @@ export class Call {
         if (!fields.has(name)) return undefined;
         if (!this.#fields.has(name)) {
             const stored = this.storedText(fields.get(name));
-            const value = at(`the stored ${name}`, () =>
+            const value = atStored(`the stored ${name}`, () =>
                 this.catalog.read(fields.get(name), stored),
             );
             this.#fields.set(name, { value, stored });

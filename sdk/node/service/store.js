@@ -5,7 +5,7 @@
  * and excludes `high`. A scan may put and delete records between two steps.
  */
 import { addon } from "../addon.cjs";
-import { errorOf } from "../errors.js";
+import { Refused, errorOf } from "../errors.js";
 
 /* The bits of the `mode` of a scan. */
 export const REVERSE = 1;
@@ -30,11 +30,11 @@ function check(status) {
     if (status !== 0) throw new WriteFailed(status);
 }
 
-/* The store of a replicated log. The library frees the transaction when its callback returns. */
-export class LogStore {
+/* `log` is the number of a replica's log, or 0 if `native` is a sandbox. The library frees the
+ * transaction when its callback returns. */
+export class Store {
     #native;
     #log;
-    #commitsRefusal = false;
 
     constructor(native, log) {
         this.#native = native;
@@ -74,16 +74,43 @@ export class LogStore {
         check(addon.txnDelete(this.#live, this.#log, key));
     }
 
-    /* Takes back all writes so far. Later writes commit even though the call is refused. */
-    refuseButCommit() {
-        this.#commitsRefusal = true;
-        check(addon.txnRefuseButCommit(this.#live, this.#log));
+    /* ---- the service core: include/zmqnet_service.h and src/service/core/core.h ---- */
+
+    /* Counts the call under this name. Returns 0, or the code with which to refuse the call. */
+    enter(name) {
+        return addon.txnEnter(this.#live, this.#log, name);
     }
 
-    /* Takes back the writes that refuseButCommit() would commit. To the library, a failure is a
-     * refusal too, and an interruption may have left those writes incomplete. */
-    fail() {
-        if (this.#commitsRefusal) this.refuseButCommit();
+    isRepeat(key, spelling, isFinal) {
+        return addon.txnIsRepeat(this.#live, this.#log, key, spelling, isFinal);
+    }
+
+    /* `key` may be null. A `timeUs` other than 0 takes the place of the delay. */
+    setTimer(key, command, body, delayUs, timeUs) {
+        check(addon.txnSetTimer(this.#live, this.#log, key, command, body, delayUs, timeUs));
+    }
+
+    cancelTimer(key) {
+        return addon.txnCancelTimer(this.#live, this.#log, key);
+    }
+
+    enqueue(task, body) {
+        const idOrStatus = addon.txnEnqueue(this.#live, this.#log, task, body);
+        if (typeof idOrStatus === "number") check(idOrStatus);
+        return idOrStatus;
+    }
+
+    /* Takes the JSON of a request in src/service/core/requests.h. Returns { code, reply }. */
+    request(json) {
+        return addon.txnRequest(this.#live, this.#log, json);
+    }
+
+    /* As request(), with objects. Throws Refused. */
+    ask(request) {
+        const { code, reply } = this.request(JSON.stringify(request));
+        if (code > 0) throw new Refused(code, reply);
+        check(code);
+        return JSON.parse(reply);
     }
 }
 
@@ -119,20 +146,6 @@ export class SortedKeys {
         this.#lows.splice(chunk + 1, 0, upper[0]);
     }
 
-    delete(key) {
-        const [chunk, position] = this.#find(key);
-        this.#chunks[chunk].splice(position, 1);
-        if (chunk === 0 || this.#chunks[chunk].length > 0) return;
-        this.#chunks.splice(chunk, 1);
-        this.#lows.splice(chunk, 1);
-    }
-
-    count(low, high) {
-        if (high <= low) return 0;
-        const [[first, start], [last, end]] = [this.#find(low), this.#find(high)];
-        return this.#chunks.slice(first, last).reduce((n, keys) => n + keys.length, end - start);
-    }
-
     firstFrom(low) {
         const [chunk, position] = this.#find(low);
         return this.#chunks[chunk][position] ?? this.#chunks[chunk + 1]?.[0];
@@ -141,62 +154,5 @@ export class SortedKeys {
     lastBelow(high) {
         const [chunk, position] = this.#find(high);
         return this.#chunks[chunk][position - 1] ?? this.#chunks[chunk - 1]?.at(-1);
-    }
-}
-
-/* The store of a sandbox or a tool. A transaction lasts from one call of end() to the next. */
-export class MemoryStore {
-    #values = new Map();
-    #keys = new SortedKeys();
-    #undo = new Map();
-    #commitsRefusal = false;
-
-    end(hasSucceeded) {
-        if (!hasSucceeded && !this.#commitsRefusal) this.#rollBack();
-        this.#undo = new Map();
-        this.#commitsRefusal = false;
-    }
-
-    get(key) {
-        return this.#values.get(key);
-    }
-
-    *scan(low, high, mode = 0) {
-        for (;;) {
-            const key = mode & REVERSE ? this.#keys.lastBelow(high) : this.#keys.firstFrom(low);
-            if (key === undefined || key < low || key >= high) return;
-            if (mode & REVERSE) high = key;
-            else low = `${key}\0`;
-            yield [key, this.#values.get(key)];
-        }
-    }
-
-    count(low, high) {
-        return this.#keys.count(low, high);
-    }
-
-    put(key, value) {
-        if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
-        if (!this.#values.has(key)) this.#keys.add(key);
-        this.#values.set(key, value);
-    }
-
-    delete(key) {
-        if (!this.#values.has(key)) return;
-        if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
-        this.#values.delete(key);
-        this.#keys.delete(key);
-    }
-
-    refuseButCommit() {
-        this.#rollBack();
-        this.#commitsRefusal = true;
-    }
-
-    #rollBack() {
-        for (const [key, value] of this.#undo) {
-            if (value === undefined) this.delete(key);
-            else this.put(key, value);
-        }
     }
 }

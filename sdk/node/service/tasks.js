@@ -1,99 +1,155 @@
 // SPDX-License-Identifier: MIT
-/* Runs the attempts of tasks in the program's event loop, outside of any transaction. */
-import { printError } from "../errors.js";
+/* Runs the attempts of tasks in the program's event loop, as the service core orders. The core
+ * decides everything else: src/service/core/scheduler.h. */
+import { AsyncResource } from "node:async_hooks";
+import { performance } from "node:perf_hooks";
+import * as timers from "node:timers";
+import { types } from "node:util";
+import { addon } from "../addon.cjs";
+import { PermanentFailure, Retry, printError } from "../errors.js";
 import { BLOCKING_MS_MAX, TimeoutError, runWithin } from "./deadline.js";
 import { isA, storedArguments, textOf } from "./executor.js";
 import { NotYet } from "./rows.js";
 import { watchAttempt } from "./watchdog.js";
-import { DONE, FAILED, POSTPONED, TASK, outcomeOf } from "./work.js";
 
-/* Calls the function of a task. Throws NotYet if the task has arguments of a later release. */
-export function invoke(definition, { id, name, call, attempt }, service, signal) {
-    const { run } = definition.tasks.get(name);
-    return run(storedArguments(definition, call), { id, attempt, signal, service });
+/* A test that fakes the timers later must not stop the tasks. */
+const { setImmediate, setTimeout, clearTimeout } = timers;
+
+const [START, TIME_OUT] = [0, 1]; // enum zn_order_kind
+const [DONE, FAILED, FAILED_FOR_GOOD, POSTPONED] = [0, 1, 2, 3]; // enum zn_attempt_result
+export const SUCCESS = { result: DONE };
+const STARTING_MS = 5; // after so long, calls get a turn between the starts of two attempts
+const STOP_MS = 10000; // longer than any drain, for a loop that no longer runs
+
+/* The async context in which this package was loaded. No code of the program ever runs in it. */
+const root = new AsyncResource("zmqnet");
+
+/* An async context that inherits nothing from open(), from a request, or from another attempt. */
+export const freshContext = () => root.runInAsyncScope(() => new AsyncResource("zmqnet.task"));
+
+/* Calls the function of a task. Throws NotYet if this release cannot read the arguments. */
+export function invoke(definition, { functionNumber, id, body, attempt }, service, signal) {
+    const { run } = definition.tasks.get(definition.functions[functionNumber].name);
+    return run(storedArguments(definition, body), { id, attempt, signal, service });
 }
 
-export function outcomeOfError(claim, error) {
-    if (isA(error, NotYet)) return outcomeOf(claim, POSTPONED, error.message);
-    return outcomeOf(claim, FAILED, textOf(error));
+export function outcomeOfError(error) {
+    if (isA(error, NotYet)) return { result: POSTPONED, error: error.message };
+    const result = isA(error, PermanentFailure) ? FAILED_FOR_GOOD : FAILED;
+    const outcome = { result, error: textOf(error) };
+    if (!isA(error, Retry)) return outcome;
+    // To the core, 0 means that the task has not chosen a time.
+    const us = Math.min(Math.max(1, Math.ceil(1000 * error.after)), Number.MAX_SAFE_INTEGER);
+    return { ...outcome, [types.isDate(error.after) ? "atUs" : "delayUs"]: us };
 }
+
+export const isFailure = ({ result }) => result === FAILED || result === FAILED_FOR_GOOD;
 
 export class Runner {
-    /* Gets the outcome of each attempt. */
-    onEnd = () => {};
     #definition;
     #caller;
-    #counters;
-    /* An attempt leaves this set at its timeout, even if it ignores its signal. Otherwise a few
-     * tasks that wait for ever would stop all tasks of their function. */
-    #running = new Set();
+    #log = []; // the handle and the number of the log, for the addon
+    #attempts = new Map(); // by their number, until they end or are aborted
+    #isYielding = false;
+    #onStopped;
 
     /* `caller` becomes `task.service`. */
-    constructor(definition, caller, counters) {
+    constructor(definition, caller) {
         this.#definition = definition;
         this.#caller = caller;
-        this.#counters = counters;
     }
 
-    get claims() {
-        return Array.from(this.#running, ({ claim }) => claim);
+    attach(native, log) {
+        this.#log = [native, log];
     }
 
-    /* How many attempts of each task may start now. */
-    slots() {
-        const slots = {};
-        for (const [name, { concurrency }] of this.#definition.tasks) slots[name] = concurrency;
-        for (const { name } of this.claims) slots[name]--;
-        return slots;
+    startWork() {
+        addon.startWork(...this.#log);
     }
 
-    /* It never rejects. */
-    async run(claim) {
-        const { timeout } = this.#definition.tasks.get(claim.name);
-        const controller = new AbortController();
-        const attempt = { claim, controller, startedAt: performance.now() };
-        const fail = (error) => {
-            this.#end(attempt, outcomeOfError(claim, error), error);
-            if (isA(error, TimeoutError)) controller.abort(error);
-        };
-        const late = `it did not finish within its timeout of ${timeout / 1000} s`;
-        attempt.timer = setTimeout(() => fail(new TimeoutError(late)), timeout);
-        this.#running.add(attempt);
+    /* The core has orders, or has stopped. */
+    wake() {
+        if (this.#isYielding) return;
+        const end = performance.now() + STARTING_MS;
+        for (let order; (order = addon.takeOrder(...this.#log)); ) {
+            if (order.kind === START) this.#run(order);
+            else this.#abort(order.number, order.kind === TIME_OUT);
+            if (performance.now() > end) return this.#yield();
+        }
+        if (this.#onStopped && addon.hasStopped(...this.#log)) this.#onStopped();
+    }
+
+    #yield() {
+        this.#isYielding = true;
+        setImmediate(() => {
+            this.#isYielding = false;
+            this.wake();
+        });
+    }
+
+    /* From now on no task starts, and a failure does not count. */
+    beginStop() {
+        addon.beginStop(...this.#log);
+    }
+
+    /* Gives the running attempts a few seconds, and then aborts them. */
+    async stop() {
+        let timer;
+        await new Promise((resolve) => {
+            this.#onStopped = resolve;
+            timer = setTimeout(resolve, STOP_MS);
+            this.beginStop();
+            this.wake();
+        });
+        clearTimeout(timer);
+        for (const number of this.#attempts.keys()) this.#abort(number, false);
+    }
+
+    /* It never rejects. The attempt keeps its slot until its function has ended. */
+    async #run(order) {
+        const { name, timeout } = this.#definition.functions[order.functionNumber];
+        const [controller, context] = [new AbortController(), freshContext()];
+        const attempt = { order, name, timeout, controller, context };
+        const call = () => invoke(this.#definition, order, this.#caller, controller.signal);
+        let outcome = SUCCESS;
+        this.#attempts.set(order.number, attempt);
         try {
             attempt.unwatch = watchAttempt(timeout);
-            await runWithin(Math.min(timeout, BLOCKING_MS_MAX), () =>
-                invoke(this.#definition, claim, this.#caller, controller.signal),
+            // In this order, because an interruption would skip the exit from an inner scope.
+            await context.runInAsyncScope(
+                runWithin,
+                null,
+                Math.min(timeout, BLOCKING_MS_MAX),
+                call,
             );
-            this.#end(attempt, outcomeOf(claim, DONE));
         } catch (error) {
-            fail(error);
+            outcome = outcomeOfError(error);
+            if (this.#attempts.has(order.number) && isFailure(outcome))
+                this.#report(attempt, error);
+            if (isA(error, TimeoutError)) context.runInAsyncScope(() => controller.abort(error));
         }
+        if (this.#attempts.delete(order.number)) attempt.unwatch?.();
+        addon.finishAttempt(...this.#log, order.number, outcome);
     }
 
-    #end(attempt, outcome, error = undefined) {
-        if (!this.#running.delete(attempt)) return;
-        clearTimeout(attempt.timer);
+    /* The core ignores what the function returns after this. */
+    #abort(number, isLate) {
+        const attempt = this.#attempts.get(number);
+        if (!this.#attempts.delete(number)) return;
         attempt.unwatch?.();
-        this.onEnd(outcome);
-        if (outcome.result === POSTPONED) return;
-        const { name, id, attempt: number } = attempt.claim;
-        this.#counters.add(TASK, name, attempt.startedAt, outcome.result === FAILED);
-        if (outcome.result === DONE) return;
-        const text = `${this.#definition.name}: attempt ${number} of the task ${name} (${id})`;
-        try {
-            printError(`${text} has failed:`, error);
-        } catch {
-            printError(`${text} has failed:`, outcome.error);
-        }
+        const late = `it did not finish within its timeout of ${attempt.timeout / 1000} s`;
+        const reason = isLate ? new TimeoutError(late) : undefined;
+        if (isLate) this.#report(attempt, reason);
+        attempt.context.runInAsyncScope(() => attempt.controller.abort(reason));
     }
 
-    /* Aborts the attempts that are still running. They get no outcome. */
-    close() {
-        for (const { controller, timer, unwatch } of this.#running) {
-            clearTimeout(timer);
-            unwatch();
-            controller.abort();
+    #report({ name, order }, error) {
+        const what = `attempt ${order.attempt} of the task ${name} (${order.id})`;
+        const text = `${this.#definition.name}: ${what} has failed:`;
+        try {
+            printError(text, error);
+        } catch {
+            printError(text, textOf(error));
         }
-        this.#running.clear();
     }
 }

@@ -1,23 +1,28 @@
 // SPDX-License-Identifier: MIT
 /* sandbox(): runs a service in the calling thread, for a unit test. */
-import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { AUTHORITIES, SERVICE_RULES, checkOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, STATUS, errorOf } from "../errors.js";
 import { tooLarge } from "../explain.js";
 import { bodyOf } from "./calls.js";
 import { readSchema } from "./catalog.js";
 import { Definition } from "./definition.js";
 import { Release, failureOf } from "./deploy.js";
-import { Executor, timerOutcome } from "./executor.js";
-import { MemoryStore } from "./store.js";
-import { invoke, outcomeOfError } from "./tasks.js";
-import * as work from "./work.js";
+import { ABORTED, Executor } from "./executor.js";
+import { describeItem } from "./operator.js";
+import { SUCCESS, freshContext, invoke, isFailure, outcomeOfError } from "./tasks.js";
+import { World } from "./world.js";
 
 const START_MS = Date.UTC(2030, 0, 1);
 const MEMBER = "sandbox";
 const ENTRY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
-const DISPATCHES_MAX = 10000; // at one instant, after which advance() assumes an endless loop
 
 const failed = (text, cause) => Object.assign(new Failed(text, STATUS.EREFUSED), { cause });
+
+function bytesOf(text) {
+    const body = Buffer.from(text);
+    if (body.length > ENTRY_MAX) throw errorOf(STATUS.ETOOBIG, tooLarge("call", body.length));
+    return body;
+}
 
 /* Runs a generator that yields promises, as an async function would await them. But it returns a
  * promise only if the generator has yielded one. */
@@ -29,17 +34,11 @@ function drive(generator, { done, value } = generator.next()) {
     );
 }
 
-export const worldOf = (store, timeMs) => ({
-    store,
-    timeUs: 1000 * timeMs,
-    entriesN: 0,
-    isAdvancing: false,
-});
-
-/* One release. `world` is what all releases of the service share. */
+/* One release. It runs on the same service core and record store as a replica. */
 export class Sandbox {
     #world;
     #executor;
+    #core;
     #lastError;
 
     constructor(definition, world) {
@@ -47,6 +46,7 @@ export class Sandbox {
             throw new TypeError("a sandbox needs a definition from service()");
         this.#world = world;
         this.#executor = new Executor(definition, (_name, error) => (this.#lastError = error));
+        this.#core = world.join(definition.functions, this.#executor);
         this.#deploy();
     }
 
@@ -57,7 +57,7 @@ export class Sandbox {
                 return new Date(world.timeUs / 1000);
             },
             advance: (ms = 0, options) => drive(this.#advance(ms, options)),
-            work: () => work.itemsInOrder(world.store).map(work.describe),
+            work: () => world.items().map(describeItem),
             using: (given) => this.handle(checkOptions(given, ["key"], SERVICE_RULES).key ?? key),
             upgrade: (definition) => this.#upgrade(definition),
         };
@@ -71,19 +71,18 @@ export class Sandbox {
 
     /* For a tool: runs a request of an operator. */
     administer(request) {
-        return this.#resultOf(this.#execute(JSON.stringify(request)));
+        return this.#resultOf(this.#execute(JSON.stringify(request), AUTHORITIES.operator));
     }
 
-    #calls(key) {
-        const [world, { commands, queries }] = [this.#world, this.#executor.definition];
+    #calls(key, authority = AUTHORITIES.ordinary) {
+        const { commands, queries } = this.#executor.definition;
         const calls = {};
         for (const name of commands.keys())
-            calls[name] = (...values) => this.#resultOf(this.#execute(bodyOf(name, values, key)));
+            calls[name] = (...values) =>
+                this.#resultOf(this.#execute(bodyOf(name, values, key), authority));
         for (const name of queries.keys())
             calls[name] = (...values) =>
-                this.#resultOf(
-                    this.#executor.query(Buffer.from(bodyOf(name, values)), world.store),
-                );
+                this.#resultOf(this.#core.query(bytesOf(bodyOf(name, values)), authority));
         return calls;
     }
 
@@ -94,7 +93,7 @@ export class Sandbox {
             using: (given) =>
                 this.#callerOfTask(checkOptions(given, names, SERVICE_RULES).key ?? key),
         };
-        for (const [name, call] of Object.entries(this.#calls(key)))
+        for (const [name, call] of Object.entries(this.#calls(key, AUTHORITIES.task)))
             caller[name] = async (...values) => call(...values);
         return caller;
     }
@@ -106,55 +105,35 @@ export class Sandbox {
             throw new RangeError(`advance() needs at least 0 milliseconds, not ${ms}`);
         if (world.isAdvancing)
             throw new Error("the previous advance() still runs an async task. Await its result");
-        const endUs = world.timeUs + Math.ceil(1000 * ms);
+        const endUs = Math.min(world.timeUs + Math.ceil(1000 * ms), Number.MAX_SAFE_INTEGER);
         world.isAdvancing = true;
         try {
-            let nextUs;
-            while ((nextUs = yield* this.#runDue(ignoreFailures)) <= endUs) world.timeUs = nextUs;
-            world.timeUs = endUs;
+            for (let event; (event = this.#core.advance(endUs)); ) {
+                if (event.order) yield* this.#attempt(event.order, ignoreFailures);
+                else if (!event.isOfTimer) throw failed(event.text);
+                else if (!ignoreFailures) throw failed(event.text, this.#lastError);
+            }
         } finally {
             world.isAdvancing = false;
         }
     }
 
-    /* Plays the scheduler until nothing is due. Returns the next due time. */
-    *#runDue(ignoresFailures) {
-        const run = (step) => this.#resultOf(this.#execute(this.#executor.entryOf(step)));
-        const dispatch = { step: "dispatch", outcomes: [], held: [], takes_suspect: true };
-        let reply;
-        for (let i = 0; i < DISPATCHES_MAX; i++) {
-            reply = run({ ...dispatch, slots: {} });
-            if (reply.claims.length === 0) return reply.next_us ?? Infinity;
-            for (const claim of reply.claims) {
-                const [outcome, cause] = yield* this.#attempt(claim);
-                if (outcome) run({ step: "settle", outcomes: [outcome] });
-                if (outcome?.result !== work.FAILED || ignoresFailures) continue;
-                run(dispatch); // requeues the other claims
-                throw failed(
-                    `the ${work.NOUNS[claim.kind]} ${claim.name}: ${outcome.error}`,
-                    cause,
-                );
-            }
-        }
-        const { name } = reply.claims.at(-1);
-        throw failed(`${name} keeps adding work without a delay, so no time can pass`);
-    }
-
-    /* Returns the outcome that must be stored, if any, and the exception. */
-    *#attempt(claim) {
-        const executor = this.#executor;
-        if (claim.kind !== work.TASK) {
-            const entry = executor.entryOf({ step: "fire", id: claim.id, serial: claim.serial });
-            return [timerOutcome(claim, this.#execute(entry)), this.#lastError];
-        }
+    *#attempt(order, ignoresFailures) {
+        const { definition } = this.#executor;
+        const [caller, { signal }] = [this.#callerOfTask(), new AbortController()];
+        let [outcome, cause] = [SUCCESS];
         try {
-            const { signal } = new AbortController();
-            const result = invoke(executor.definition, claim, this.#callerOfTask(), signal);
+            const result = freshContext().runInAsyncScope(() =>
+                invoke(definition, order, caller, signal),
+            );
             if (typeof result?.then === "function") yield result;
-            return [work.outcomeOf(claim, work.DONE)];
         } catch (error) {
-            return [outcomeOfError(claim, error), error];
+            [outcome, cause] = [outcomeOfError(error), error];
         }
+        this.#core.finish(order.number, outcome);
+        if (!isFailure(outcome) || ignoresFailures) return;
+        const { name } = definition.functions[order.functionNumber];
+        throw failed(`the task ${name}: ${outcome.error}`, cause);
     }
 
     #upgrade(definition) {
@@ -177,18 +156,15 @@ export class Sandbox {
         }
     }
 
-    #execute(text) {
-        const [world, body] = [this.#world, Buffer.from(text)];
-        if (body.length > ENTRY_MAX) throw errorOf(STATUS.ETOOBIG, tooLarge("call", body.length));
-        const stamp = { timeUs: world.timeUs, term: 1, index: ++world.entriesN };
-        const outcome = this.#executor.execute(body, world.store, stamp);
-        world.store.end(outcome.code === 0);
-        return outcome;
+    #execute(text, authority = AUTHORITIES.ordinary) {
+        return this.#core.execute(bytesOf(text), authority);
     }
 
-    #resultOf({ code, reply }) {
+    #resultOf({ status, code, reply }) {
+        if (ABORTED.includes(status))
+            throw new Failed(`the command has failed, and nothing was changed: ${reply}`, status);
+        if (status !== 0) throw errorOf(status, reply);
         if (code === CODE_FAILED) throw failed(reply, this.#lastError);
-        if (code < 0) throw errorOf(STATUS.EAPPLY, reply);
         if (code > 0) throw new Refused(code, reply);
         return JSON.parse(reply);
     }
@@ -196,6 +172,5 @@ export class Sandbox {
 
 export function sandbox(definition, options) {
     const { time = new Date(START_MS) } = checkOptions(options, ["time"], SERVICE_RULES);
-    const world = worldOf(new MemoryStore(), time.getTime());
-    return new Sandbox(definition, world).handle();
+    return new Sandbox(definition, new World(time.getTime())).handle();
 }

@@ -20,6 +20,8 @@ const INSTANT = /^(\d{4}-\d\d-\d\d|[+-]\d{6}-\d\d-\d\d)[T ]([\d:]{5,8})\.?(\d*)(
 
 /* A value cannot be stored or sent. The message is a sentence whose subject is `path`. */
 export class Mismatch extends TypeError {
+    /* It is about data that is already stored, which another release may have written. */
+    isOfStored = false;
     #path = "";
     #problem;
 
@@ -60,6 +62,16 @@ export function at(step, run) {
         return run();
     } catch (error) {
         throw error instanceof Mismatch ? error.at(step) : error;
+    }
+}
+
+/* As at(), for reading what is stored. */
+export function atStored(step, run) {
+    try {
+        return at(step, run);
+    } catch (error) {
+        if (error instanceof Mismatch) error.isOfStored = true;
+        throw error;
     }
 }
 
@@ -268,6 +280,13 @@ export function parseInstant(text) {
     );
 }
 
+/* The reverse of parseInstant(). */
+export function writeInstant(timeUs) {
+    const fraction = timeUs % 1e6;
+    const seconds = new Date((timeUs - fraction) / 1000).toISOString().slice(0, -5);
+    return fraction ? `${seconds}.${String(fraction).padStart(6, "0")}Z` : `${seconds}Z`;
+}
+
 const matches = (pattern) => (json) => typeof json === "string" && pattern.test(json);
 const isPair = (json) => Array.isArray(json) && json.length === 2;
 /* For the contents of each tag: a test, and what it wants. */
@@ -309,7 +328,7 @@ export function readForeign(json) {
 
 /* The texts of the items of a valid JSON array. For an object, keys and values alternate. Unlike
  * JSON.parse(), this preserves every number. */
-export function rawItems(text) {
+function rawItems(text) {
     const items = [];
     let [depth, start] = [0, 1];
     for (const { 0: token, index } of text.matchAll(STRUCTURE)) {
@@ -326,10 +345,6 @@ export function rawItems(text) {
 /* The text of a member that this JSON object has. */
 export const rawMember = (text, name) =>
     rawItems(text).find((_, i, items) => i % 2 === 1 && JSON.parse(items[i - 1]) === name);
-
-/* Puts a space after each comma and colon of a JSON text. */
-export const spaced = (text) =>
-    text.replace(STRUCTURE, (token) => (",:".includes(token) ? `${token} ` : token));
 
 /* ---- integers that a number cannot hold ---- */
 

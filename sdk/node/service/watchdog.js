@@ -14,7 +14,7 @@ const [DEADLINE, IS_EXCUSED] = [0, 1];
 const LAST_WORDS =
     `zmqnet: the event loop is still blocked ${OVERDUE_SECONDS} s after the timeout of a timer ` +
     "or a task, so this process is killed. Look for an endless loop or a blocking call in the " +
-    "work that `npx zmqnet-service work SERVICE --state running` lists\n";
+    "work that `zmqnet work --state running` lists\n";
 
 /* As text, so that no bundler or coverage tool changes it. It counts its own ticks, because time
  * also passes while the whole process is stopped. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
 import { Failed, Refused, Service, context, index, open, removed, service, table } from "zmqnet";
-import { Task, cancelTimer, enqueue, openAll, setTimer } from "zmqnet";
+import { PermanentFailure, Retry, Task, cancelTimer, enqueue, openAll, setTimer } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 import { z } from "zod";
 
@@ -204,17 +204,39 @@ const Mail = service({
             this.sent++;
         },
         resend: { attempts: 3, run: ({ to }, { attempt }) => to.repeat(attempt) },
+        limited: {
+            rate: 0.5,
+            run(_: {}, { attempt }) {
+                throw attempt < 3 ? new Retry(new Date(), "busy") : new PermanentFailure("gone");
+            },
+        },
         plain: { run: (order: Order, task) => task.service.submit(order) },
         annotated: (_: {}, task: Task) => task.service.reset(),
     },
 });
 // @ts-expect-error: no such command
 service({ ...base, commands: { add() {} }, periodic: { ad: 1000 } });
+const two = { ...base, commands: { add() {}, sweep() {} } };
+service({
+    ...two,
+    periodic: {
+        add: { cron: "0 3 * * *", timezone: "UTC" },
+        sweep: { every: 10, internal: false },
+    },
+    internal: ["add"],
+});
+// @ts-expect-error: no such command
+service({ ...two, internal: ["ad"] });
+// @ts-expect-error: an interval has no zone
+service({ ...two, periodic: { add: { every: 1000, timezone: "UTC" } } });
 
 await sandbox(Mail).advance(0, { ignoreFailures: true });
 sandbox(Mail).work()[0].failures.toFixed();
 const [mail, queue] = await openAll([Mail, Jobs], { paused: { Mail: true }, replace: false });
 (await mail.submit({ item: "tea", n: await queue.submit({}) })).toUpperCase();
+(await mail.operator.retry({ ids: (await mail.operator.work()).map(({ id }) => id) })).toFixed();
+// @ts-expect-error: nothing is selected
+mail.operator.discard({ state: "any" });
 // @ts-expect-error: a task is not a call
 mail.send({ to: "ada" });
 // @ts-expect-error: the services share their directory

@@ -250,22 +250,6 @@ test("a long scan keeps a row while the command refers to any object in it", () 
     look(box, (s) => assert.deepEqual([...s.t.all().lt(4)], expected));
 });
 
-test("the oldest keys make room", async () => {
-    const { addOutcome, findOutcome } = await importInternal("service/idempotency.js");
-    const { MemoryStore } = await importInternal("service/store.js");
-    for (const [reply, kept] of [
-        ["", 100000],
-        ["x".repeat((1 << 20) - 50), 64],
-    ]) {
-        const store = new MemoryStore(),
-            name = (i) => String(i).padStart(6, "0");
-        for (let i = 0; i < kept + 2; i++)
-            addOutcome(store, name(i), { timeUs: i, code: 0, hashes: [], reply });
-        assert.deepEqual([store.count("k", "l"), store.count("e", "f")], [kept, kept]);
-        assert.ok(!findOutcome(store, name(1), 0) && findOutcome(store, name(2), 0));
-    }
-});
-
 test("a rollback preserves what it does not know", () => {
     const Old = withTable({}, () => ({ n: 0 }));
     const New = (b) =>

@@ -68,7 +68,7 @@ def ready(program):
 
 
 def fill(mesh, language="node"):
-    """Returns the two suspended tasks."""
+    """Waits until two tasks are suspended."""
     ready(
         mesh.spawn("node", "app.mjs", "first", "fill")
         if language == "node"
@@ -76,41 +76,24 @@ def fill(mesh, language="node"):
     )
 
     def suspended():
-        items = tool(mesh, "work", "App", "--data", "first", "--json").jsons
-        return len(items) == 2 and items
+        lines = tool(mesh, "export", "App", "-", "--data", "first").jsons
+        return sum(line.get("suspended", False) for line in lines) == 2
 
-    return wait_until(suspended, 30, "both tasks are suspended")
+    wait_until(suspended, 30, "both tasks are suspended")
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("language, other", [("node", "python"), ("python", "node")])
-def test_the_tools_of_both_languages_agree(mesh, language, other):
-    def run(subcommand, *args, language=other, **more):
-        return tool(
-            mesh, subcommand, "App", *args, "--data", "first", language=language, **more
-        ).out
+@pytest.mark.parametrize("language", ["node", "python"])
+def test_the_exports_of_both_languages_agree(mesh, language):
+    fill(mesh, language)
+    export = "export", "App", "-", "--data", "first"
+    assert tool(mesh, *export).out == tool(mesh, *export, language="python").out != ""
 
-    first, _ = fill(mesh, language)
-    for args in (
-        ["work"],
-        ["work", "--state", "any"],
-        ["work", "--state", "pending", "--json"],
-        ["export", "-"],
-    ):
-        assert run(*args) == run(*args, language=language) != ""
-    run("retry", code=2)
-    run("retry", "--call", "typo", code=1)
-    run("retry", "no-such-id", code=1)
-    assert run("discard", first["id"]) == "1 discarded\n"
-    (mesh.dir / "fixed").touch()
-    assert run("retry", "--all") == "1 will be retried\n"
-    wait_until(
-        lambda: run("work", "--call", "send") == "send has no timers or tasks\n",
-        30,
-        "the task has run",
-    )
-    assert run("discard", "--all") == "0 discarded\n" != run("discard", "--all", "--state", "any")
+
+@pytest.mark.parametrize("subcommand", ["work", "retry", "discard"])
+def test_a_subcommand_that_has_moved_names_its_new_form(mesh, subcommand):
+    assert f"npx zmqnet {subcommand} --help" in tool(mesh, subcommand, "App", code=2).err
 
 
 @pytest.mark.slow

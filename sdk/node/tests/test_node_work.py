@@ -56,16 +56,18 @@ def test_no_timer_or_task_is_lost_when_leaders_are_killed():
             workers[leader].proc.kill()
             workers[leader] = nodejs.member(mesh, leader, "chains()").opened()
         client("s.stop()")
-        wait_until(
-            lambda: client(
-                """s.client.read('{"admin":"backlog"}').then(({ reply }) => `${reply}`)"""
-            )
-            == "[]",
-            60,
-            "no work is left",
-        )
+        wait_until(lambda: client("s.operator.backlog()") == [], 60, "no work is left")
         counts = client("s.counts()")
         assert counts["set"] == counts["fired"] == counts["sent"] and counts["early"] == 0
+
+
+def test_work_starts_when_the_module_that_opens_the_service_is_imported():
+    nodejs.run_alone("imports_its_service.mjs")
+
+
+@pytest.mark.parametrize("end", ["terminate", "exit of the thread", "exit of the process"])
+def test_a_thread_or_a_process_ends_while_its_tasks_run(end):
+    nodejs.run_alone("end_during_tasks.mjs", end)
 
 
 # ---- several services ----

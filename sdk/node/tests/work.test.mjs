@@ -3,12 +3,14 @@
 // this file.
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import * as fs from "node:fs";
 import { beforeEach, test } from "node:test";
 import * as zmqnet from "zmqnet";
 import { Failed, Refused, cancelTimer, context, enqueue, open, openAll, setTimer } from "zmqnet";
+import { PermanentFailure, Retry } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
-import { admin, bells, drained, list, patient, within } from "./support/bells.mjs";
+import { bells, drained, list, patient, within } from "./support/bells.mjs";
 import { until } from "./support/replicas.mjs";
 import { enterScratchDirectory, freeAddress } from "./support/scratch.mjs";
 import { fails, look, withTable } from "./support/scripted.mjs";
@@ -86,6 +88,11 @@ test("timers fire when due, and can be replaced, cancelled and periodic", () => 
     for (const wrong of [
         { periodic: { rung: 1000 } },
         { periodic: { ring: 1 } },
+        { periodic: { ring: { every: 1000, timezone: "UTC" } } },
+        { periodic: { ring: { every: 1000, cron: "* * * * *" } } },
+        { internal: ["rung"] },
+        { commands: { operator() {} } },
+        { tasks: { a: { run() {}, rate: 0 } } },
         { tasks: { ring() {} } },
         { tasks: { a: {} } },
         { tasks: { a: { run() {}, retries: 1 } } },
@@ -107,7 +114,7 @@ test("tasks are checked, retried, suspended, and kept for a later release", asyn
         flaky: {
             attempts: 3,
             run(_, { id, attempt }) {
-                attempts.push([id, attempt, box.time.getUTCSeconds()]);
+                attempts.push([id, attempt, box.time - Date.UTC(2030, 0)]);
                 throw down;
             },
         },
@@ -122,11 +129,14 @@ test("tasks are checked, retried, suspended, and kept for a later release", asyn
     const id = within(box, () => enqueue("flaky"));
     assert.throws(() => box.advance(9000), { message: "the task flaky: Error: down", cause: down });
     box.advance(9000, { ignoreFailures: true });
-    assert.deepEqual(attempts, [
-        [id, 1, 0],
-        [id, 2, 1],
-        [id, 3, 3],
-    ]);
+    assert.deepEqual(
+        attempts.map(([taskId, attempt]) => [taskId, attempt]),
+        [1, 2, 3].map((attempt) => [id, attempt]),
+    );
+    // Jitter shortens the pauses of 1 s and 2 s by up to half.
+    const [first, second, third] = attempts.map(([, , ms]) => ms);
+    assert.ok(first === 0 && 500 <= second && second <= 1000);
+    assert.ok(1000 <= third - second && third - second <= 2000);
     within(box, () => enqueue("reject"));
     await assert.rejects(box.advance(), Failed);
 
@@ -187,8 +197,194 @@ test("tasks obey their timeout and their concurrency limit", async () => {
     release();
     await drained(s);
     assert.equal(mostN, 2);
-    assert.match((await list(s, "suspended"))[0].error, /^TimeoutError: .* 0.05 s/);
+    assert.match(
+        (await list(s, "suspended"))[0].error,
+        /its timeout of 0.05 s|interrupted .* 0.05 s/,
+    );
     assert.ok(!reason || reason.name === "TimeoutError"); // a stall may interrupt the task before it waits
+    await s.close();
+});
+
+test("an attempt keeps its slot after its timeout, until its promise settles", async () => {
+    const events = [];
+    let release;
+    const gate = new Promise((resolve) => (release = resolve));
+    const stuck = {
+        timeout: 1000,
+        concurrency: 1,
+        attempts: 1,
+        async run({ id }, { signal }) {
+            events.push(`start ${id}`);
+            signal.onabort = () => events.push(`${signal.reason.name} ${id}`);
+            await gate;
+        },
+    };
+    const tasks = { stuck, quick: (args, task) => task.service.ring(args) };
+    const s = await open(bells({ tasks }), patient);
+    await within(s, () => [enqueue("stuck", { id: 1 }), enqueue("stuck", { id: 2 })]);
+    await until(async () => (await list(s, "suspended")).length > 0);
+    await within(s, () => enqueue("quick")); // its dispatch would also start the second task
+    await until(async () => (await s.rung()).tick);
+    assert.deepEqual(events, ["start 1", "TimeoutError 1"]);
+    release();
+    await drained(s);
+    assert.equal(events[2], "start 2");
+    await s.close();
+});
+
+test("each attempt has an async context of its own", async () => {
+    const tenant = new AsyncLocalStorage();
+    const found = [];
+    const Bells = bells({
+        tasks: {
+            enter({ name }) {
+                found.push(tenant.getStore());
+                tenant.enterWith(name);
+            },
+        },
+    });
+    await tenant.run("opener", async () => {
+        const s = await open(Bells, patient);
+        for (const name of ["first", "second"]) {
+            await within(s, () => [enqueue("enter", { name }), enqueue("enter", { name })]);
+            await drained(s);
+        }
+        await s.close();
+        const box = sandbox(Bells);
+        within(box, () => enqueue("enter", { name: "third" }));
+        box.advance();
+        assert.equal(tenant.getStore(), "opener");
+    });
+    assert.deepEqual(found, Array(5).fill(undefined));
+});
+
+test("a task chooses its retry or fails for good, and starts at its rate", () => {
+    const starts = [];
+    const errors = [
+        new Retry(90000),
+        new Retry(new Date("2030-01-02")),
+        new PermanentFailure("no"),
+    ];
+    const tasks = {
+        choose(_, { attempt }) {
+            starts.push(box.time.toISOString().slice(8, 19));
+            throw errors[attempt - 1];
+        },
+        limited: { rate: 0.5, run: () => starts.push(box.time.getUTCSeconds()) },
+    };
+    const box = sandbox(bells({ tasks }));
+    within(box, () => enqueue("choose"));
+    box.advance(2 * 86400000, { ignoreFailures: true });
+    assert.deepEqual(starts.splice(0), ["01T00:00:00", "01T00:01:30", "02T00:00:00"]);
+    const [{ state, failures, error }] = box.work();
+    assert.deepEqual([state, failures, error], ["suspended", 3, "PermanentFailure: no"]);
+    within(box, () => [1, 2, 3].map(() => enqueue("limited")));
+    box.advance(60000);
+    assert.deepEqual(starts, [0, 2, 4]);
+    for (const after of [-1, NaN, "1", new Date(NaN)])
+        assert.throws(() => new Retry(after), TypeError);
+});
+
+// pytest: zod
+test("a timer waits for the release that can read its arguments and its rows", async () => {
+    const { z } = await import("zod");
+    const define = (...names) => {
+        const plan = z.enum(names);
+        return zmqnet.service({
+            name: "Club",
+            state: () => ({ members: zmqnet.table({ schema: z.object({ plan, n: z.number() }) }) }),
+            args: { renew: z.object({ plan }) },
+            commands: {
+                join({ plan }) {
+                    this.members.set(1, { plan, n: 0 });
+                    setTimer("a", 0, "renew", { plan });
+                    setTimer("b", 0, "count");
+                },
+                renew() {},
+                count() {
+                    this.members.get(1).n++;
+                },
+            },
+        });
+    };
+    const box = sandbox(define("basic", "gold"));
+    box.join({ plan: "gold" });
+    box.upgrade(define("basic")).advance(60000);
+    assert.deepEqual(
+        box.work().map(({ state, failures }) => [state, failures]),
+        Array(2).fill(["pending", 0]),
+    );
+    box.upgrade(define("basic", "gold")).advance(60000);
+    assert.deepEqual(box.work(), []);
+});
+
+// pytest: croner
+test("a cron expression follows the rules for the days on which the clocks change", () => {
+    const runs = (cron, timezone, from, hours) => {
+        const times = [];
+        const commands = { note: () => void times.push(context().time.toISOString().slice(5, 16)) };
+        const Bells = bells({ commands, periodic: { note: { cron, timezone } } });
+        sandbox(Bells, { time: new Date(from) }).advance(hours * 3600000);
+        return times.join(" ");
+    };
+    const [spring, autumn] = ["2030-03-31T00:00Z", "2030-10-27T00:00Z"]; // an hour before
+    for (const [cron, from, hours, expected] of [
+        ["30 2 * * *", spring, 25, "03-31T01:00 04-01T00:30"],
+        ["15,45 2 * * *", spring, 2, "03-31T01:00"],
+        ["30 2 * * *", autumn, 26, "10-27T00:30 10-28T01:30"],
+        ["30 2 * * *", "2030-10-27T01:10Z", 25, "10-28T01:30"],
+        ["30 * * * *", spring, 2, "03-31T00:30 03-31T01:30"],
+        ["0,30 * * * *", autumn, 2, "10-27T00:30 10-27T01:00 10-27T01:30 10-27T02:00"],
+        ["0 */12 1 7 *", "2030-01-01T00:00Z", 8760, "06-30T22:00 07-01T10:00"],
+    ])
+        assert.equal(runs(cron, "Europe/Berlin", from, hours), expected, `${cron} from ${from}`);
+    assert.equal(runs("0 3 * * MON", undefined, "2030-01-01", 200), "01-07T03:00");
+    assert.equal(runs("0 0 * * *", "America/Santiago", "2030-09-07T12:00Z", 24), "09-08T04:00");
+
+    for (const [message, cron, timezone] of [
+        [/five fields/, "* * * * * *"],
+        [/minute/, "61 * * * *"],
+        [/matches no date/, "0 0 30 2 *"],
+        [/time zone/, "0 0 * * *", "Europe/Atlantis"],
+    ])
+        assert.throws(() => bells({ periodic: { ring: { cron, timezone } } }), message);
+});
+
+test("only timers and tasks call internal commands, and only operators change work", async () => {
+    let isFixed = false;
+    const s = await open(
+        bells({
+            commands: { hourly() {}, shared() {} },
+            internal: ["ring"],
+            periodic: { hourly: 3600000, shared: { every: 3600000, internal: false } },
+            tasks: {
+                send(args, task) {
+                    if (!isFixed) throw new PermanentFailure("down");
+                    return task.service.using({ key: "k" }).ring(args);
+                },
+            },
+        }),
+        patient,
+    );
+    for (const call of [s.ring, s.hourly]) await assert.rejects(call(), { code: 403 });
+    await s.shared();
+    for (const method of ["read", "append"])
+        await assert.rejects(s.client[method]('{"admin":"backlog"}'), { code: 400 });
+
+    const ids = await within(s, () => {
+        setTimer(null, 0, "ring");
+        return ["a", "b", "c"].map((id) => enqueue("send", { id }));
+    });
+    await until(async () => (await s.operator.work({ call: "send" })).length === 3);
+    isFixed = true;
+    await assert.rejects(s.operator.discard({}), TypeError);
+    await assert.rejects(s.operator.retry({ ids: ["none"] }), { code: 404 });
+    assert.equal(await s.operator.discard({ ids: ids.slice(1) }), 2);
+    assert.equal(await s.operator.retry({ all: true }), 1);
+    await until(async () => (await s.rung()).a);
+    assert.deepEqual(await s.rung(), { a: 1, tick: 1 });
+    await assert.rejects(s.using({ key: "k" }).ring({ id: "a" }), { code: 403 });
+    assert.ok((await s.operator.resetClock()) >= 0);
     await s.close();
 });
 
@@ -216,7 +412,7 @@ test("paused work waits and then drains a full store", async (t) => {
     });
     await s.ring();
     assert.deepEqual(
-        (await admin(s, { admin: "backlog" })).map((row) => row.pending),
+        (await s.operator.backlog()).map((row) => row.pending),
         [1, 300, 300],
     );
     await s.close();
@@ -275,7 +471,7 @@ test("endless loops are interrupted", async () => {
     await within(s, () => cancelTimer("spin"));
     await drained(s);
     assert.deepEqual(await s.rung(), { tick: 1 });
-    assert.match((await list(s, "suspended"))[0].error, /interrupted/);
+    assert.match((await list(s, "suspended"))[0].error, /interrupted|its timeout of 0.2 s/);
 
     await within(s, () => enqueue("wait"));
     await until(() => signal);

@@ -5,35 +5,32 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { MeshError } from "../errors.js";
 import { Catalog, readSchema, splitRow } from "../service/catalog.js";
-import { deployOn } from "../service/backups.js";
 import { servicesIn } from "../service/election.js";
-import { END, countLines, linesOfStore } from "../service/exchange.js";
+import { END, countLines, linesOfWorld } from "../service/exchange.js";
 import { storedArguments, textOf } from "../service/executor.js";
-import { FIELD, OUTCOME, TABLE, WORK, rangeOf } from "../service/layout.js";
+import { FIELD, TABLE, rangeOf } from "../service/layout.js";
 import { start } from "../service/opening.js";
 import { STEP_MS } from "../service/replica.js";
 import { routesTo, startCommand } from "../service/reports.js";
 import { Rows } from "../service/rows.js";
-import { MemoryStore } from "../service/store.js";
+import { Sandbox } from "../service/testing.js";
 import { at } from "../service/values.js";
-import { PERIODIC, itemsInOrder } from "../service/work.js";
+import { World } from "../service/world.js";
 import { copyState, linesOf } from "./copies.js";
 import { print, progress, say, withCommas } from "./output.js";
 
 /* Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB. */
 const BATCH_CHARACTERS = 128 << 10;
 const PROBLEMS_SHOWN = 10;
-const NOUNS = {
-    [TABLE]: "rows",
-    [FIELD]: "fields",
-    [WORK]: "timers and tasks",
-    [OUTCOME]: "idempotency keys",
-};
 
-const summaryOf = (store) =>
-    Object.entries(NOUNS)
-        .map(([prefix, noun]) => `${noun}: ${withCommas(store.count(...rangeOf(prefix)))}`)
+function summaryOf(world) {
+    const [rows, fields] = [TABLE, FIELD].map((prefix) => world.store.count(...rangeOf(prefix)));
+    const { items, keys } = world.count();
+    const counts = { rows, fields, "timers and tasks": items, "idempotency keys": keys };
+    return Object.entries(counts)
+        .map(([noun, n]) => `${noun}: ${withCommas(n)}`)
         .join(", ");
+}
 
 /* Keeps the `cause`, which is the exception of a migration. */
 function reworded(error, text) {
@@ -64,22 +61,22 @@ export async function importData(target, { file }) {
     const { isSolo, directory } = target.settings;
     const isNew = isSolo && servicesIn(directory).length === 0;
     if (!isNew) await target.query({ admin: "check_import" });
-    const store = await loadFile(file, target.definition);
+    const world = await loadFile(file, target.definition);
     if (isNew) say(`creating a new service in ${directory}`);
     const options = { ...target.options, replica: true, paused: true, logLevel: "warn" };
     const [opened] = isNew ? await start(target.definitions, options) : [];
     try {
-        const lines = progress(linesOfStore(store), "sent {} lines", countLines(store));
+        const lines = progress(linesOfWorld(world), "sent {} lines", countLines(world));
         await loadLines(lines, (request) => target.command(request));
     } finally {
         await opened?.close();
     }
-    say(`imported ${target.name} (${summaryOf(store)})`);
+    say(`imported ${target.name} (${summaryOf(world)})`);
 }
 
 async function loadFile(path, definition) {
-    const store = new MemoryStore();
-    const sandbox = deployOn(store, definition);
+    const world = new World(Date.now());
+    const sandbox = new Sandbox(definition, world);
     try {
         const input = path === "-" ? process.stdin : fs.createReadStream(path);
         const lines = linesOf(input);
@@ -89,14 +86,14 @@ async function loadFile(path, definition) {
         // The producer of an empty input has probably failed.
         if (!input.readableDidRead && path !== "/dev/null")
             throw new MeshError("the input is empty");
-        deployOn(store, definition);
+        new Sandbox(definition, world);
     } catch (error) {
         throw reworded(error, `${path}: ${error.message}. Nothing was imported`);
     }
-    const absent = [...definition.fields.values()].filter((name) => !store.get(FIELD + name));
+    const absent = [...definition.fields.values()].filter((name) => !world.store.get(FIELD + name));
     if (absent.length > 0)
         say(`these fields are not in the file, and keep their defaults: ${absent.join(", ")}`);
-    return store;
+    return world;
 }
 
 async function loadLines(lines, send) {
@@ -155,12 +152,12 @@ function* partsOf(text) {
 
 export async function rehearse(target, args) {
     const { definition } = target;
-    const store = await copyState(target, args);
-    const { version } = readSchema(store);
-    await print(`the backup has version ${version} (${summaryOf(store)})`);
+    const world = await copyState(target, args);
+    const { version } = readSchema(world.store);
+    await print(`the backup has version ${version} (${summaryOf(world)})`);
     const startedAt = performance.now();
     try {
-        deployOn(store, definition);
+        new Sandbox(definition, world);
     } catch (error) {
         throw reworded(error, `the deploy would fail: ${error.message}`);
     }
@@ -172,7 +169,7 @@ export async function rehearse(target, args) {
 
     let problemsN = 0;
     for (const find of [invalidRows, unrunnableWork])
-        for await (const problem of find(store, definition))
+        for await (const problem of find(world, definition))
             if (problemsN++ < PROBLEMS_SHOWN) await print(problem);
     if (problemsN > 0)
         throw new MeshError(
@@ -182,7 +179,7 @@ export async function rehearse(target, args) {
 }
 
 /* A command that changed such a row would fail. */
-async function* invalidRows(store, definition) {
+async function* invalidRows({ store }, definition) {
     const catalog = new Catalog(readSchema(store));
     for (const type of definition.tables.values()) {
         const [rows, range] = [new Rows(type, { catalog }, false), rangeOf(type.prefix)];
@@ -202,12 +199,13 @@ async function* invalidRows(store, definition) {
     }
 }
 
-function* unrunnableWork(store, definition) {
+function* unrunnableWork(world, definition) {
     const missing = new Map();
-    for (const { id, kind, name, fn, call } of itemsInOrder(store)) {
-        if (kind === PERIODIC) continue; // which a release may simply drop
+    for (const { id, kind, call: name, body } of world.items()) {
+        const fn = `${kind} ${name}`;
+        if (kind === "periodic") continue; // which a release may simply drop
         try {
-            if (definition.canRun(kind, name)) storedArguments(definition, call);
+            if (definition.canRun(kind, name)) storedArguments(definition, body);
             else missing.set(fn, { kind, name, n: (missing.get(fn)?.n ?? 0) + 1 });
         } catch (error) {
             yield `the ${kind} ${id} could not run: ${error.message}`;

@@ -5,7 +5,6 @@
  * CommonJS copy. A module uses only later ones:
  *
  *     usage     the command line
- *     backlog   the subcommands work, retry and discard
  *     data      the subcommands export, import and rehearse
  *     copies    a copy of a service's state in this process
  *     target    the service that a subcommand names

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The service that a subcommand names: its definition, and its running replicas. */
 import { existsSync } from "node:fs";
+import { AUTHORITIES } from "../arguments.js";
 import { STATUS, errorOf } from "../errors.js";
 import { explain } from "../explain.js";
 import { append, isTransient, read } from "../service/calls.js";
@@ -86,12 +87,8 @@ export class Target {
         );
     }
 
-    queryText(request) {
-        return this.#send(read, request, QUERY_MS);
-    }
-
     async query(request) {
-        return JSON.parse(await this.queryText(request));
+        return JSON.parse(await this.#send(read, request, QUERY_MS));
     }
 
     async command(request) {
@@ -101,8 +98,11 @@ export class Target {
     /* Retries through elections and restarts. A command takes effect at most once. */
     async #send(call, request, timeout) {
         const client = await this.connect();
+        const authority = request.admin ? AUTHORITIES.operator : AUTHORITIES.ordinary;
         try {
-            return String((await call({ client }, JSON.stringify(request), { timeout })).reply);
+            return String(
+                (await call({ client }, JSON.stringify(request), { timeout, authority })).reply,
+            );
         } catch (error) {
             const { asksForPeers, peers } = this.route;
             const option = asksForPeers ? "--data" : "-p";

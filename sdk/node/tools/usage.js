@@ -3,7 +3,7 @@
 import { parseArgs } from "node:util";
 import { usageError } from "./target.js";
 
-const STATES = ["suspended", "pending", "running", "any"];
+const MOVED = ["work", "retry", "discard"]; // to the command `zmqnet`
 
 const OPTIONS = {
     peers: { short: "p", value: "FILE", text: "the peers file" },
@@ -11,10 +11,6 @@ const OPTIONS = {
     data: { value: "DIR", text: "the data directory, in place of a peers file and a key" },
     key: { value: "FILE", text: "the secret key file" },
     program: { value: "NAME", text: "the name under which the service is stored" },
-    call: { value: "NAME", text: "select the timers or tasks of this function" },
-    all: { text: "select all suspended timers and tasks" },
-    state: { value: "STATE", text: "select pending, running or any instead of suspended" },
-    json: { text: "print only the list, as JSON Lines" },
     backup: { value: "BACKUP", text: "read this backup instead of the running service" },
     help: { short: "h", text: "show this text" },
 };
@@ -22,29 +18,6 @@ const PLACE = ["peers", "name", "data", "key", "program"];
 
 /* `run` is a module and its function. The `operands` follow the service. */
 const SUBCOMMANDS = {
-    work: {
-        run: ["backlog.js", "work"],
-        options: [...PLACE, "call", "state", "json"],
-        text: "Show the timers and tasks of a running service.",
-        more:
-            "It prints totals, and lists the items that were suspended after repeated failures. " +
-            "Remove the cause, and then use the subcommand retry. Or delete them with the " +
-            "subcommand discard.",
-    },
-    retry: {
-        run: ["backlog.js", "retry"],
-        takesIds: true,
-        options: [...PLACE, "call", "all"],
-        text: "Retry suspended timers and tasks.",
-        more: "Their count of failed attempts is reset.",
-    },
-    discard: {
-        run: ["backlog.js", "discard"],
-        takesIds: true,
-        options: [...PLACE, "call", "all", "state"],
-        text: "Delete timers and tasks.",
-        more: "A running task is not interrupted.",
-    },
     export: {
         run: ["data.js", "exportData"],
         operands: ["file"],
@@ -92,9 +65,8 @@ function overview() {
 }
 
 function usageOf(name) {
-    const { needsModule, operands = [], takesIds } = SUBCOMMANDS[name];
+    const { needsModule, operands = [] } = SUBCOMMANDS[name];
     const words = [needsModule ? "MODULE:NAME" : "[MODULE:]NAME", ...operands];
-    if (takesIds) words.push("[ID ...]");
     return `usage: zmqnet-service ${name} [OPTIONS] ${words.join(" ").toUpperCase()}`;
 }
 
@@ -125,6 +97,10 @@ function parseOptions(name, words) {
 /* Returns { subcommand, args }, or { help } with a text to print. */
 export function parseCommandLine([name, ...words]) {
     if (["-h", "--help"].includes(name)) return { help: overview() };
+    if (MOVED.includes(name))
+        throw usageError(
+            `${name} is now a subcommand of \`zmqnet\`. Run: npx zmqnet ${name} --help`,
+        );
     if (!Object.hasOwn(SUBCOMMANDS, name))
         throw usageError(`the first argument must be a subcommand\n${overview()}`);
     const { values, positionals } = parseOptions(name, words);
@@ -132,14 +108,12 @@ export function parseCommandLine([name, ...words]) {
 
     const subcommand = SUBCOMMANDS[name];
     const operands = ["service", ...(subcommand.operands ?? [])];
-    const args = { state: STATES[0], ...values, ids: positionals.slice(operands.length) };
-    if (positionals.length < operands.length || (args.ids.length > 0 && !subcommand.takesIds))
+    const args = { ...values };
+    if (positionals.length !== operands.length)
         throw usageError(
             `expected ${operands.length} argument(s), but got ` +
                 `${positionals.length}\n${usageOf(name)}`,
         );
-    if (!STATES.includes(args.state))
-        throw usageError(`--state must be one of ${STATES.join(", ")}, not ${args.state}`);
     for (const [i, operand] of operands.entries()) args[operand] = positionals[i];
     return { subcommand, args };
 }

@@ -27,11 +27,7 @@ export const bells = ({ commands, ...more } = {}) =>
         ...more,
     });
 export const within = (s, given) => ((script = given), s.do());
-export const admin = async (s, request) =>
-    JSON.parse((await s.client.read(JSON.stringify(request))).reply);
-export const list = async (s, state) => (await admin(s, { admin: "list", state })).items;
+export const list = (s, state) => s.operator.work({ state });
 export const drained = (s) =>
-    until(async () =>
-        (await admin(s, { admin: "backlog" })).every((row) => row.pending + row.running === 0),
-    );
+    until(async () => (await s.operator.backlog()).every((row) => row.pending + row.running === 0));
 export const patient = { timeout: 60000 };

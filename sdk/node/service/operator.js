@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: MIT
+/* The requests that the service core answers for an operator: docs/reference/service-protocol.md. */
+import { OPERATOR_RULES, checkOptions } from "../arguments.js";
+import { writeInstant } from "./values.js";
+
+/* The order in which items run. */
+export const byDueTime = (a, b) => a.due_us - b.due_us || a.serial - b.serial;
+
+/* An item of the request `list`, as programs see it. */
+export const describeItem = ({ id, kind, call, body, state, due_us, failures, error }) => ({
+    id,
+    kind,
+    call,
+    args: JSON.parse(body).args,
+    state,
+    due: writeInstant(due_us),
+    failures,
+    error,
+});
+
+const describeRow = ({ late_us, is_missing, ...counts }) => ({
+    ...counts,
+    lateUs: late_us,
+    isMissing: is_missing,
+});
+
+async function* pagesOf(send, request) {
+    let after;
+    do {
+        const page = await send({ ...request, after });
+        yield page;
+        ({ after } = page);
+    } while (after);
+}
+
+/* `query` and `command` send a request, and return a promise of the parsed reply. */
+export function makeOperator(query, command) {
+    async function change(admin, { ids, call, all }, state) {
+        if ([ids, call, all].filter(Boolean).length !== 1)
+            throw new TypeError(`${admin}() needs exactly one of \`ids\`, \`call\` and \`all\``);
+        let changedN = 0;
+        for await (const { changed } of pagesOf(command, { admin, ids, call, state }))
+            changedN += changed;
+        return changedN;
+    }
+
+    return {
+        backlog: async () => (await query({ admin: "backlog" })).map(describeRow),
+        async work(given) {
+            const options = checkOptions(given, ["state", "call"], OPERATOR_RULES);
+            const request = {
+                admin: "list",
+                state: options.state ?? "failing",
+                call: options.call,
+            };
+            const all = [];
+            for await (const { items } of pagesOf(query, request)) all.push(...items);
+            return all.sort(byDueTime).map(describeItem);
+        },
+        async retry(given) {
+            const options = checkOptions(given, ["ids", "call", "all"], OPERATOR_RULES);
+            return change("retry", options, "failing");
+        },
+        async discard(given) {
+            const options = checkOptions(given, ["ids", "call", "all", "state"], OPERATOR_RULES);
+            return change("discard", options, options.state ?? "suspended");
+        },
+        async resetClock() {
+            const { from_us: fromUs, to_us: toUs } = await command({ admin: "reset_clock" });
+            return (fromUs - toUs) / 1000;
+        },
+    };
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+/* The service core and the record store without a log: src/service/core/sandbox.h. */
+import { statSync } from "node:fs";
+import { addon } from "../addon.cjs";
+import { AUTHORITIES } from "../arguments.js";
+import { errorOf } from "../errors.js";
+import "../structs.js";
+import { byDueTime } from "./operator.js";
+import { Store } from "./store.js";
+
+/* The records and the clock, which all releases of a service share. */
+export class World {
+    isAdvancing = false;
+    /* Reads the records between two calls. */
+    store;
+    /* Of the backup, if there is one. */
+    program;
+    #native;
+    #reader;
+
+    constructor(timeMs, backup = undefined) {
+        const bytes = backup && statSync(backup, { throwIfNoEntry: false })?.size;
+        ({ native: this.#native, program: this.program } = addon.newWorld(
+            1000 * timeMs,
+            backup,
+            bytes,
+        ));
+        this.store = new Store(this.#native, 0);
+    }
+
+    get timeUs() {
+        return addon.worldTime(this.#native);
+    }
+
+    /* Adds a release. Its `executor` has the methods execute(), query() and nextTime(). A call of
+     * the result returns { status, code, reply }. */
+    join(functions, executor) {
+        const inStore = (method) => (request) => {
+            const store = new Store(this.#native, 0);
+            try {
+                return executor[method](request, store);
+            } finally {
+                store.end();
+            }
+        };
+        const handlers = {
+            execute: inStore("execute"),
+            query: inStore("query"),
+            nextTime: (question) => executor.nextTime(question),
+        };
+        const release = [addon.joinWorld(this.#native, functions), handlers];
+        return {
+            execute: (body, authority) => addon.sandboxCall(...release, body, authority, true),
+            query: (body, authority) => addon.sandboxCall(...release, body, authority, false),
+            advance: (endUs) => addon.sandboxAdvance(...release, endUs),
+            finish: (number, outcome) => addon.sandboxFinish(...release, number, outcome),
+        };
+    }
+
+    /* Answers a request of src/service/core/requests.h that changes nothing. */
+    #ask(request) {
+        this.#reader ??= this.join([], { query: ({ body }, store) => store.request(body) });
+        const body = Buffer.from(JSON.stringify(request));
+        const { status, reply } = this.#reader.query(body, AUTHORITIES.ordinary);
+        if (status !== 0) throw errorOf(status);
+        return JSON.parse(reply);
+    }
+
+    *#all(member, request) {
+        let page;
+        do {
+            page = this.#ask({ ...request, after: page?.after });
+            yield* page[member];
+        } while (page.after);
+    }
+
+    /* Returns { items, periodic, keys }. */
+    count() {
+        return this.#ask({ admin: "count" });
+    }
+
+    /* The timers and tasks, in the order in which they run. */
+    items() {
+        return [...this.#all("items", { admin: "list", state: "any" })].sort(byDueTime);
+    }
+
+    /* The idempotency keys with their outcomes, the oldest first. */
+    keys() {
+        return this.#all("keys", { admin: "list_keys" });
+    }
+}
