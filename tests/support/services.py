@@ -174,7 +174,7 @@ class Services(Mesh):
 
     def stored(self, state="any", log="Workshop"):
         """The timers and tasks that `zmqnet work` lists."""
-        command = "work", "--log", log, "--state", state, "--json"
+        command = "work", "--log-name", log, "--state", state, "--json"
         return wait_until(
             lambda: (done := self.zmqnet(*command, seconds=70)).code == 0 and done, 60, "a list"
         ).jsons

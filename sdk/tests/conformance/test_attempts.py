@@ -68,7 +68,7 @@ def test_attempts_share_their_threads_but_not_their_context(mesh, driver):
 
 
 def test_a_rate_holds_back_only_its_own_function(mesh, driver):
-    driver.start(service(tasks={"daily": {"rate": 1e-5}, "steady": {"rate": 20}})).ready()
+    driver.start(service(tasks={"daily": {"rate": 1e-4}, "steady": {"rate": 20}})).ready()
     driver.command(op.repeat(0, 10, "i", op.do(task("daily"), task("steady"))))
     wait_until(lambda: not stored(driver, call="steady"), 60, "the faster tasks have run")
     assert len(events(mesh, "start")) == 10 + 1

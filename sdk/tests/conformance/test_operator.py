@@ -148,6 +148,7 @@ GUARDED = service(
         "refresh": {"every": DAY, "program": NOTE, "internal": False},
     },
 )
+DENIED = "the key that was used does not allow this"
 PAYMENT = json.dumps({"type": "task", "call": "pay", "args": args(ring(NOTE))})
 REQUESTS = [
     {"admin": "backlog"},
@@ -174,7 +175,7 @@ def guarded(mesh, driver):
 
 
 def client(mesh, language, name):
-    options = {"peers": "peers.json", "key": f"keys/{name}.key"}
+    options = {"peers": "peers.json", "key_file": f"keys/{name}.key"}
     return Driver(mesh, language).start(GUARDED, **options).ready()
 
 
@@ -206,12 +207,12 @@ def test_only_a_key_with_the_right_operate_is_an_operator(mesh, language, guarde
         "discard": {"ids": ["timer:rent"]},
     }
     reader, sender = (client(mesh, language, name) for name in ("reader", "sender"))
-    assert "send" in error_of(reader.command, NOTE).text
+    assert DENIED in error_of(reader.command, NOTE).text
     sender.command(NOTE)
     for key, caller in ("reader", reader), ("sender", sender):
         assert caller.query(NOTES_N) == 1
         for name, options in calls.items():
-            assert "operate" in error_of(caller.operator, name, **options).text, name
+            assert DENIED in error_of(caller.operator, name, **options).text, name
         assert "operate" in error_of(caller.ask, "backup", path="copy").text
         refused = mesh.zmqnet("discard", "--key", mesh.key_of(key), "timer:rent")
         assert refused.code != 0 and "operate" in refused.err, refused

@@ -59,7 +59,9 @@ def test_a_chain_of_timers_survives_a_refusal(mesh, driver):
     advance(driver, 3 * DAY + HOUR)
     item = work(driver)["timer:nightly"]
     assert driver.query(NOTES_N) == 2
-    assert item["state"] == "pending" and item["failures"] >= 5 and "by_night" in item["error"]
+    assert (
+        item["state"] == "pending" and item["failures"] >= 5 and "must be unique" in item["error"]
+    )
     driver.command(op.delete("reports", -1))
     advance(driver, 2 * DAY + HOUR)
     assert driver.query(NOTES_N) == 5
@@ -166,33 +168,42 @@ def test_a_permanent_failure_is_not_retried(mesh, driver):
 # ---- rollbacks ----
 
 
-def club(plan):
-    """Each kind of work stores or reads a value of the type `plan`."""
-    members = {"members": {"key": "str", "row": {"plan": plan}}}
-    bill = {"every": HOUR, "program": op.do(op.field(op.get("members", "ada"), "plan"), NOTE)}
-    return service(members, choice=plan, tasks={"mail": {"attempts": 1}}, periodic={"bill": bill})
+def roll_back_and_return(driver, old, new, items_n):
+    """The sandbox contains work that the release `new` has stored. Each item notes its run."""
+    driver.sandbox(old).ask("advance", seconds=HOUR + 60)  # which raises after a failure
+    assert driver.query(NOTES_N) == 0
+    outcomes = [(item["state"], item["failures"]) for item in driver.ask("work")]
+    assert outcomes == [("pending", 0)] * items_n
+    driver.sandbox(new).ask("advance", seconds=60)
+    assert driver.query(NOTES_N) == items_n
 
 
 @pytest.mark.parametrize(
-    "old, new, value",
-    [("free|gold", "free|gold|team", "team"), ("natural", "int", -1)],
+    "types, value",
+    [(("free|gold", "free|gold|team"), "team"), (("natural", "int"), -1)],
     ids=["enum member", "looser constraint"],
 )
-def test_work_that_only_a_later_release_can_read_waits_for_it(driver, old, new, value):
-    driver.sandbox(club(old)).sandbox(club(new))
-    driver.command(
-        op.set("members", "ada", {"plan": value}),
-        timer("argument", 1, NOTE, choice=value),
-        timer("row", 1, op.field(op.get("members", "ada"), "plan"), NOTE),
-        task("mail", ring(NOTE), choice=value),
+def test_work_with_the_arguments_of_a_later_release_waits_for_it(driver, types, value):
+    old, new = (service(choice=each, tasks={"mail": {"attempts": 1}}) for each in types)
+    driver.sandbox(old).sandbox(new)
+    driver.command(timer("a", 1, NOTE, choice=value), task("mail", ring(NOTE), choice=value))
+    roll_back_and_return(driver, old, new, 2)
+
+
+def test_work_that_reads_a_row_of_a_later_release_does_not_fail(driver):
+    read = op.field(op.get("members", "ada"), "plan")
+    periodic = {"bill": {"every": HOUR, "program": op.do(read, NOTE)}}
+    old, new = (
+        service({"members": {"key": "str", "row": {"plan": plan}}}, periodic=periodic)
+        for plan in ("free|gold", "free|gold|team")
     )
-    driver.sandbox(club(old)).ask("advance", seconds=HOUR + 60)  # which raises after a failure
-    assert driver.query(NOTES_N) == 0
-    assert [(item["state"], item["failures"]) for item in driver.ask("work")] == [
-        ("pending", 0)
-    ] * 4
-    driver.sandbox(club(new)).ask("advance", seconds=60)
-    assert driver.query(NOTES_N) == 4 and list(work(driver)) == ["periodic:bill"]
+    driver.sandbox(old).sandbox(new)
+    driver.command(op.set("members", "ada", {"plan": "team"}), timer("a", 1, read, NOTE))
+    if driver.language == "python":
+        roll_back_and_return(driver, old, new, 2)
+    else:  # a table's schema checks only what is written, so Node.js can read the row
+        driver.sandbox(old).ask("advance", seconds=HOUR)
+        assert driver.query(NOTES_N) == 2
 
 
 # ---- rights ----
