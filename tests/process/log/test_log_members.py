@@ -385,7 +385,7 @@ def test_the_only_log_of_a_node_keeps_its_leader():
         for _ in range(2):
             log.wait_complete()
             before = leadership()
-            for role in "observer", "none":
+            for role in 3 * ("observer", "none"):
                 change_members(role)
             assert leadership() == before
             log.run(before[0], log="orders")
