@@ -138,6 +138,8 @@ def test_send_with_wrong_arguments_is_refused():
             "/send?ordered=1",
             "/send?ordered=2",
             "/send?quorum",
+            "/send?channel=127",  # which would reach the log with the rights of the replica
+            "/send?authority=2",
         ):
             answer = web.post("alpha", path, "hello")
             assert (answer.code, answer.json["ok"]) == (400, False), (path, answer)
