@@ -313,7 +313,8 @@ void zn_scheduler_finish(struct zn_scheduler *s, uint64_t number, uint64_t now_u
 
 bool zn_scheduler_needs_excuse(const struct zn_scheduler *s)
 {
-    bool may_have_claims = s->tasks_n > 0 || s->sent.kind == ZN_STEP_DISPATCH || s->has_strays;
+    bool has_attempts = s->tasks_n > 0 || s->firing_n > 0 || s->unsent_n > 0;
+    bool may_have_claims = has_attempts || s->sent.kind == ZN_STEP_DISPATCH || s->has_strays;
     return is_leading(s) && may_have_claims && s->excused_term != s->facts.term;
 }
 
