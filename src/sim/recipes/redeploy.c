@@ -256,7 +256,11 @@ static void redeploy_version(struct sim_host *host)
  * release must start without an alarm. */
 static void redeploy_transactions(struct sim_host *host)
 {
-    append_to_all_wals(host);
+    /* A log with timers is never idle, so a snapshot may soon cover any entry. */
+    if (sim_uses_core())
+        append_at(host);
+    else
+        append_to_all_wals(host);
     if (sim_one_in(2))
         kill_all();
     else
