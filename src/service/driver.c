@@ -197,7 +197,8 @@ static void follow_sigterm(struct zn_service_driver *driver, const struct zn_ext
     bool is_overdue = driver->sigterm.seen_us != 0 &&
                       facts->now_us >= driver->sigterm.seen_us + SIGTERM_DELAY_MAX_US;
     bool holds = zn_scheduler_needs_excuse(&driver->scheduler) && !facts->is_stopping &&
-                 !is_overdue && zn_node_has_thread(driver->raft->actor->node) &&
+                 !driver->is_detached && !is_overdue &&
+                 zn_node_has_thread(driver->raft->actor->node) &&
                  (driver->sigterm.is_held || has_tasks(&driver->core.release));
     if (holds && facts->now_us >= driver->sigterm.intercept_us) {
         driver->sigterm.intercept_us = facts->now_us + INTERCEPT_US;
@@ -272,7 +273,7 @@ static uint64_t on_turn(const struct zn_extension_facts *facts, void *arg)
     if (facts->is_stopping)
         zn_scheduler_begin_close(scheduler);
     zn_scheduler_turn(scheduler, &seen);
-    if (!atomic_load(&driver->raft->calls->is_closed))
+    if (!driver->is_detached && !atomic_load(&driver->raft->calls->is_closed))
         send_steps(driver);
     follow_sigterm(driver, facts);
     start_census(driver, facts);
@@ -295,7 +296,7 @@ static bool may_hand_over(uint64_t now_us, void *arg)
 {
     struct zn_service_driver *driver = arg;
     zn_mutex_lock(&driver->lock);
-    bool is_drained = zn_scheduler_hand_over(&driver->scheduler, now_us);
+    bool is_drained = driver->is_detached || zn_scheduler_hand_over(&driver->scheduler, now_us);
     zn_mutex_unlock(&driver->lock);
     return is_drained;
 }

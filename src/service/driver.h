@@ -53,7 +53,8 @@ void zn_service_driver_begin_stop(struct zn_service_driver *driver);
 /* Returns whether the drain is over. With `waits`, blocks until then, for at most 10 s. */
 bool zn_service_driver_await_stop(struct zn_service_driver *driver, bool waits);
 /* Afterwards the functions above no longer use the node. `wake` may run until the log is closed.
- * The owner must cancel the attempts that are still running. Idempotent. */
+ * The owner must cancel the attempts that are still running. The scheduler appends no more steps,
+ * so without a drain those attempts count as lost, as if the process had died. Idempotent. */
 void zn_service_driver_detach(struct zn_service_driver *driver);
 /* Call it after the log is closed, when no thread uses the driver. Sets *driver to NULL. */
 void zn_service_driver_close(struct zn_service_driver **driver);

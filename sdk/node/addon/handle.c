@@ -80,6 +80,10 @@ static void close_now(void *arg)
  */
 static void stop_during_work(struct handle *handle)
 {
+    /* Once the handle is closed, its logs belong to the job. */
+    for (struct log *log = handle->is_closed ? NULL : handle->logs; log; log = log->next)
+        if (log->driver)
+            zn_service_driver_detach(log->driver);
     handle->is_closed = true;
     mailbox_keep_alive(&handle->mailbox, false);
     mailbox_shut(&handle->mailbox);

@@ -45,7 +45,7 @@ static napi_value make_string(napi_env env, const void *data, size_t bytes, bool
     return value;
 }
 
-/* The first two arguments name a log or a sandbox. Throws and returns NULL without a transaction. */
+/* The first two arguments name a log or a world. Throws and returns NULL without a transaction. */
 static zmqnet_txn *txn_of(napi_env env, const struct js_arguments *arguments)
 {
     uint32_t number;

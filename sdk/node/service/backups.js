@@ -8,8 +8,8 @@ import { Definition } from "./definition.js";
 import { Sandbox } from "./testing.js";
 import { World } from "./world.js";
 
-/* Returns a World. A Sandbox on it builds the indexes of its definition, and runs the migrations. No
- * timer or task runs unless the caller advances the clock. */
+/* Returns a World. A Sandbox on it builds the indexes of its definition, and runs the migrations.
+ * No timer or task runs unless the caller advances the clock. */
 export function readBackup(path, name) {
     if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
         throw errorOf(STATUS.ECONFIG, `${path} is a directory. Name the backup file of ${name}`);

@@ -132,7 +132,8 @@ function watch(host, body, options) {
     };
 }
 
-/* `options` are those of using(), with a timeout and perhaps an authority. `host` is a service of the Host. */
+/* `options` are those of using(), with a timeout and perhaps an authority.
+ * `host` is a service of the Host. */
 export function makeCaller(definition, host, options) {
     const caller = {
         watch: {},

@@ -361,7 +361,7 @@ export class Executor {
                 definition.commands.get(name).call(state, storedArguments(definition, body));
             const run = () => this.#run(command, call, stamp);
             try {
-                // An interruption skips the cleanup of #run(), so the context and the call end here.
+                // An interruption skips the cleanup of #run(), so the context and call end here.
                 if (!this.#runTimeout) run();
                 else withContext(call, stamp, () => runWithin(BLOCKING_MS_MAX, run));
                 return success(null);

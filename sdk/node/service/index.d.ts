@@ -94,8 +94,8 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
     queries?: Queries & NoInfer<Checked<Args>> & ThisType<ReadonlyState<State>>;
     /**
      * Commands that also run by themselves, without arguments: `{ purge: 3600000 }`. An interval is
-     * in milliseconds, from 10 ms to 10 years. For other schedules, see {@link Periodic}. A periodic
-     * command is internal by default.
+     * in milliseconds, from 10 ms to 10 years. For other schedules, see {@link Periodic}. A
+     * periodic command is internal by default.
      *
      * The first run is one interval after the deploy. Restarts and later deploys keep the schedule.
      * After an outage the command runs once, however many intervals have passed. A run that fails
@@ -103,8 +103,8 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
      */
     periodic?: { [Name in keyof NoInfer<Commands>]?: number | Periodic };
     /** The commands that only the service's own timers and tasks may call. Any other caller is
-     * refused with the code 403. */
-    internal?: readonly (keyof NoInfer<Commands>)[];
+     * refused with the code 403. `service()` checks these names, but the compiler does not. */
+    internal?: readonly string[];
     /**
      * Functions that may have side effects, and may be async. A command starts one with
      * {@link enqueue}. It then runs at least once, in the process of the leader. It runs outside of
@@ -135,8 +135,8 @@ export type Periodic = (
       }
     | {
           /** Five fields, as in "0 3 * * *": minute, hour, day, month and day of the week. When the
-           * clocks change, a time that is skipped runs at the end of the gap, and a time that occurs
-           * twice runs the first time. With `*` in the hour, the command follows the clock. */
+           * clocks change, a time that is skipped runs at the end of the gap, and a time that
+           * occurs twice runs the first time. With `*` in the hour, it follows the clock. */
           cron: string;
           /** A name such as "Europe/Berlin". The default is "UTC". */
           timezone?: string;
@@ -282,12 +282,13 @@ export interface Task<Own = any> {
     readonly id: string;
     /** 1, plus the number of attempts that have failed. A repeat after a crash does not count. */
     readonly attempt: number;
-    /** Aborted at the timeout, when the replica no longer leads, and 5 seconds after it has begun to
-     * stop or to hand over. The function's result is then ignored. Pass the signal to `fetch()` and
-     * similar functions, because nothing else can stop a task that is waiting. */
+    /** Aborted at the timeout, when the replica no longer leads, and 5 seconds after it has begun
+     * to stop or to hand over. The function's result is then ignored. Pass the signal to `fetch()`
+     * and similar functions, because nothing else can stop a task that is waiting. */
     readonly signal: AbortSignal;
     /** A handle for calling the task's own service, which also works in a sandbox. It may call
-     * internal commands. A retry of the task repeats its calls, so each command must tolerate a repeat. */
+     * internal commands. A retry of the task repeats its calls, so each command must tolerate a
+     * repeat. */
     readonly service: Own;
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* The requests that the service core answers for an operator: docs/reference/service-protocol.md. */
+/* An operator's requests to the service core: docs/reference/service-protocol.md. */
 import { OPERATOR_RULES, checkOptions } from "../arguments.js";
 import { writeInstant } from "./values.js";
 

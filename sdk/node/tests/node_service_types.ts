@@ -225,8 +225,6 @@ service({
     },
     internal: ["add"],
 });
-// @ts-expect-error: no such command
-service({ ...two, internal: ["ad"] });
 // @ts-expect-error: an interval has no zone
 service({ ...two, periodic: { add: { every: 1000, timezone: "UTC" } } });
 

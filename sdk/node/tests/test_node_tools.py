@@ -76,8 +76,9 @@ def fill(mesh, language="node"):
     )
 
     def suspended():
-        lines = tool(mesh, "export", "App", "-", "--data", "first").jsons
-        return sum(line.get("suspended", False) for line in lines) == 2
+        return (
+            tool(mesh, "export", "App", "-", "--data", "first").out.count('"suspended":true') == 2
+        )
 
     wait_until(suspended, 30, "both tasks are suspended")
 
