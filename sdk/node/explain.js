@@ -121,7 +121,9 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `the ${noun} was not run, because a queue or a disk is full${detail}. Make fewer ` +
             `calls at a time, or try again later. ${SEE_STATUS}`,
         ECLOSED: `the ${noun} was not run, because the client or the replica is closing`,
-        ESECURITY: `the ${noun} was refused for security reasons${detail}. ${KEY_ADVICE}`,
+        ESECURITY:
+            `the ${noun} was refused for security reasons${detail}. ${KEY_ADVICE}. The tools and ` +
+            'the calls of `operator` need a key with the right "operate"',
         ECONFLICT:
             `the ${noun} was not run, because the replicas have unrelated copies of ${log}. ` +
             `Choose one copy, and stop the replicas that have the other. ${SEE_STATUS}`,

@@ -136,7 +136,10 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"at a time, or try again later. {SEE_STATUS}"
         ),
         lib.ECLOSED: f"the {noun} was not run, because the client or the replica is closing",
-        lib.ESECURITY: f"the {noun} was refused for security reasons{detail}. {KEY_ADVICE}",
+        lib.ESECURITY: (
+            f"the {noun} was refused for security reasons{detail}. {KEY_ADVICE}. The tools and "
+            'the calls of `operator` need a key with the right "operate"'
+        ),
         lib.ECONFLICT: (
             f"the {noun} was not run, because the replicas have unrelated copies of {log}. Choose "
             f"one copy, and stop the replicas that have the other. {SEE_STATUS}"
