@@ -82,7 +82,9 @@ def lines_of(store: Store) -> typing.Iterator[bytes]:
     for page in pages(lambda body: request(store, body), {"admin": "list_keys"}):
         for outcome in page["keys"]:
             time = time_text(outcome.pop("time_us"))
-            yield to_json({"type": "idempotency_key", "time": time, **outcome})
+            yield to_json(
+                {"type": "idempotency_key", "key": outcome["key"], "time": time, **outcome}
+            )
     yield b'{"type":"end"}'
 
 
