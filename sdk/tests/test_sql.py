@@ -272,7 +272,7 @@ def test_every_type_has_a_column_and_its_exact_json(caplog):
 
     zmqnet.export("backup", "all.jsonl")
     with open("all.jsonl", "rb") as file:
-        expected = exchange.lines_of(copies.read_backup("backup", "Types"))
+        expected = exchange.lines_of(copies.read_backup("backup", "Types").read())
         assert list(file) == [line + b"\n" for line in expected]
 
 

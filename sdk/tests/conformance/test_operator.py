@@ -2,6 +2,7 @@
 """What an operator can do with stored work and with the log's time, and that nobody else can."""
 
 import json
+import re
 import time
 
 import pytest
@@ -148,7 +149,7 @@ GUARDED = service(
         "refresh": {"every": DAY, "program": NOTE, "internal": False},
     },
 )
-DENIED = "the key that was used does not allow this"
+DENIED = 'the key that was used does not allow this|the right "operate"'
 PAYMENT = json.dumps({"type": "task", "call": "pay", "args": args(ring(NOTE))})
 REQUESTS = [
     {"admin": "backlog"},
@@ -207,12 +208,12 @@ def test_only_a_key_with_the_right_operate_is_an_operator(mesh, language, guarde
         "discard": {"ids": ["timer:rent"]},
     }
     reader, sender = (client(mesh, language, name) for name in ("reader", "sender"))
-    assert DENIED in error_of(reader.command, NOTE).text
+    assert re.search(DENIED, error_of(reader.command, NOTE).text)
     sender.command(NOTE)
     for key, caller in ("reader", reader), ("sender", sender):
         assert caller.query(NOTES_N) == 1
         for name, options in calls.items():
-            assert DENIED in error_of(caller.operator, name, **options).text, name
+            assert re.search(DENIED, error_of(caller.operator, name, **options).text), name
         assert "operate" in error_of(caller.ask, "backup", path="copy").text
         refused = mesh.zmqnet("discard", "--key", mesh.key_of(key), "timer:rent")
         assert refused.code != 0 and "operate" in refused.err, refused

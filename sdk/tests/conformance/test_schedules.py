@@ -190,20 +190,21 @@ def test_work_with_the_arguments_of_a_later_release_waits_for_it(driver, types, 
     roll_back_and_return(driver, old, new, 2)
 
 
-def test_work_that_reads_a_row_of_a_later_release_does_not_fail(driver):
-    read = op.field(op.get("members", "ada"), "plan")
-    periodic = {"bill": {"every": HOUR, "program": op.do(read, NOTE)}}
+def test_work_that_changes_a_row_of_a_later_release_waits_for_it(driver):
+    """Python cannot read that row, and Node.js cannot write it."""
+    change = op.assign(op.get("members", "ada"), "billed_n", op.add(NOTES_N, 1))
+    periodic = {"bill": {"every": HOUR, "program": op.do(change, NOTE)}}
     old, new = (
-        service({"members": {"key": "str", "row": {"plan": plan}}}, periodic=periodic)
+        service(
+            {"members": {"key": "str", "row": {"plan": plan, "billed_n": "int"}}}, periodic=periodic
+        )
         for plan in ("free|gold", "free|gold|team")
     )
     driver.sandbox(old).sandbox(new)
-    driver.command(op.set("members", "ada", {"plan": "team"}), timer("a", 1, read, NOTE))
-    if driver.language == "python":
-        roll_back_and_return(driver, old, new, 2)
-    else:  # a table's schema checks only what is written, so Node.js can read the row
-        driver.sandbox(old).ask("advance", seconds=HOUR)
-        assert driver.query(NOTES_N) == 2
+    driver.command(
+        op.set("members", "ada", {"plan": "team", "billed_n": 0}), timer("a", 1, change, NOTE)
+    )
+    roll_back_and_return(driver, old, new, 2)
 
 
 # ---- rights ----
