@@ -38,8 +38,8 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
         mesh.serve("app:Workshop", "--http", f"localhost:{web.port['alpha']}")
         mesh.add(
             *[("patient", f"slow{n}", "until('go')") for n in range(3)],
-            ("hasty", "blocks", BLOCK),
             ("hasty", "spins", "while True: pass"),
+            ("hasty", "spins-too", "while True: pass"),
             ("patient_async", "exits", "sys.exit(3)"),
         )
         wait_until(
@@ -78,7 +78,7 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
             "the metrics",
         )
         assert re.search(r'seconds_total\{.*"ring"\} [0.]*[1-9]', web.get("alpha", "/metrics").text)
-        shown = mesh.tool("work", "Workshop").out
+        shown = mesh.zmqnet("work").out
         assert (
             "SystemExit: 3" in shown
             and "timeout of 0.5 s" in shown
@@ -87,21 +87,20 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
         assert mesh.zmqnet("wait", "--log", "-t", "15s").code == 0  # so that a fix can be deployed
 
         assert (
-            mesh.tool("retry", "Workshop", mesh.items("pending")["slow2"]["id"]).code
-            == mesh.tool("discard", "Workshop", "typo").code
+            mesh.zmqnet("retry", mesh.items("pending")["slow2"]["id"]).code
+            == mesh.zmqnet("discard", "typo").code
             == 1
         )
-        assert mesh.tool("discard", "Workshop").code == 2
-        assert mesh.tool("discard", "Workshop", "--call", "hasty").out == "2 discarded\n"
+        assert mesh.zmqnet("discard").code == 2
+        assert mesh.zmqnet("discard", "--call", "hasty").out == "2 discarded\n"
         assert (
-            mesh.tool(
-                "discard", "Workshop", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]
+            mesh.zmqnet("discard", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]
             ).out
             == "1 discarded\n"
         )
         for name in "fixed", "go":
             (mesh.dir / name).touch()
-        assert mesh.tool("retry", "app:Workshop", "--all").out == "1 will be retried\n"
+        assert mesh.zmqnet("retry", "--all").out == "1 will be retried\n"
         mesh.wait_drained()
         assert {"exits", "slow0", "slow1", "slow2"} < set(mesh.notes())
 
@@ -168,7 +167,7 @@ def test_a_restored_service_can_be_paused_and_reuses_no_id():
         assert mesh.zmqnet("backup", "backup").code == 0
         used = new_id()
         mesh.serve("app:Workshop", "--paused", "--restore", "backup", data="2")
-        assert "paused at alpha" in mesh.tool("work", "Workshop").out
+        assert "paused at alpha" in mesh.zmqnet("work").out
         assert mesh.items("pending") == before and new_id() != used and not mesh.attempts()
         mesh.serve("app:Workshop", data="2")
         mesh.wait_drained()
@@ -186,7 +185,7 @@ def test_work_drains_from_a_store_that_is_above_its_limit():
             "the timers fire, and the task is suspended",
         )
         assert "the store was full" in mesh.items("suspended")["fails"]["error"]
-        assert mesh.tool("discard", "Workshop", "--all").code == 0
+        assert mesh.zmqnet("discard", "--all").code == 0
         mesh.wait_drained()
 
 
@@ -223,25 +222,12 @@ asyncio.run(main())
 
 
 def test_a_timer_that_is_due_sooner_wakes_the_scheduler():
-    program = (
-        WORKSHOP
-        + """
-import math
-from zmqnet.service import scheduler
-scheduler.SLEEP_SECONDS_MAX = math.inf
-wake, schedulers = scheduler.Scheduler.wake, set()
-scheduler.Scheduler.wake = lambda self, *seconds: (schedulers.add(self), wake(self, *seconds))
-with zmqnet.open(Workshop, timeout=60) as shop:
-    shop.call(Workshop.add, [("ring", "later", "")], 3600)
-    while not any(time.monotonic() + 3000 < s._dispatch_at < math.inf for s in list(schedulers)):
-        time.sleep(0.01)
-    shop.call(Workshop.add, [("ring", "sooner", "")], 0.1)
-    assert next(notes for notes in shop.watch(Workshop.notes) if notes) == {"sooner": 1}
-"""
-    )
     with workshop() as mesh:
-        server = python.start(mesh, program, ZMQNET_NAME="alpha")
-        assert server.wait(60) == 0, server.err.text()
+        mesh.serve("app:Workshop")
+        mesh.add(("ring", "later", ""), delay=3600)
+        for n in range(3):
+            mesh.add(("ring", "sooner", ""), delay=0.1)
+            wait_until(lambda: mesh.notes() == {"sooner": n + 1}, 60, "the timer fires")
 
 
 # ---- the start and the end of a process ----
@@ -334,10 +320,10 @@ def test_all_work_of_a_paused_service_can_be_discarded():
         mesh.add(("patient", "task", BLOCK), ("ring", "timer", ""), delay=3600)
         wait_until(mesh.attempts, 30, "the task runs")
         mesh.serve("app:Workshop", "--paused")
-        assert "--state any" in mesh.tool("discard", "Workshop", "--all").err
-        assert mesh.tool("retry", "Workshop", "--call", "typo").code == 1
-        assert "no service named workshop" in mesh.tool("work", "workshop").err
-        assert mesh.tool("discard", "Workshop", "--all", "--state", "any").out == "2 discarded\n"
+        assert "--state any" in mesh.zmqnet("discard", "--all").err
+        assert mesh.zmqnet("retry", "--call", "typo").code == 1
+        assert "no service named workshop" in mesh.zmqnet("work", "--log-name", "workshop").err
+        assert mesh.zmqnet("discard", "--all", "--state", "any").out == "2 discarded\n"
 
 
 # ---- several services ----

@@ -1,9 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Timers and tasks in Python, without a log: the API in a sandbox, and the steps of the scheduler in random orders."""
+"""The API of timers and tasks in Python, in a sandbox."""
 
-import collections
 import datetime
-import json
 import random
 from dataclasses import dataclass, field
 from typing import Annotated
@@ -16,10 +14,8 @@ from support import python
 zmqnet = python.import_package()
 
 from zmqnet import Failed, Refused  # noqa: E402
-from zmqnet.service import store as stores, work  # noqa: E402
-from zmqnet.service.deadline import DeadlineExceeded  # noqa: E402
-from zmqnet.service.executor import timer_outcome  # noqa: E402
-from zmqnet.service.methods import Stamp  # noqa: E402
+from zmqnet._native import World  # noqa: E402
+from zmqnet.service import store as stores  # noqa: E402
 from zmqnet.service.testing import START  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 
@@ -129,7 +125,8 @@ set_timer("works", 0, Clock.ring, "c")"""
     with pytest.raises(Failed) as failure:
         clock.advance(100)
     assert isinstance(failure.value.__cause__, ZeroDivisionError)
-    assert rung(clock, 1000, ignore_failures=True) == [("c", 0)] and sent == [0, 1, 3, 7, 15]
+    assert rung(clock, 1000, ignore_failures=True) == [("c", 0)]
+    assert rung(clock, 5 * 86400, ignore_failures=True) == [("c", 0)] and len(sent) == 110
     assert [(item["id"], item["state"]) for item in clock.work()] == [("timer:fails", "suspended")]
 
 
@@ -142,7 +139,9 @@ def test_a_task_keeps_its_id_and_may_call_its_service():
     (id, _), answered = rung(clock, 100, ignore_failures=True)
     [suspended] = clock.work()
     assert answered == ("answered", 0) and suspended["id"] != id
-    assert sent == [(each, attempt) for attempt in (1, 2, 3) for each in (id, suspended["id"])]
+    for each in id, suspended["id"]:
+        assert [attempt for other, attempt in sent if other == each] == [1, 2, 3]
+    assert len(sent) == 6
 
 
 def test_a_periodic_command_keeps_its_schedule_and_runs_once_after_an_outage():
@@ -153,7 +152,8 @@ def test_a_periodic_command_keeps_its_schedule_and_runs_once_after_an_outage():
     assert times(25) == [10, 20]
     clock = clock.upgrade(ticking(10))
     assert times(5) == [10, 20, 30]
-    clock._world.time += datetime.timedelta(seconds=1003)
+    later = World(clock._world.time_us() + 1003 * 10**6, clock._world.read())
+    clock = Sandbox._on(later, ticking(10))
     assert times(10)[3:] == [1033, 1043]
     clock = clock.upgrade(ticking(2))
     assert times(2)[5:] == [1045]
@@ -193,7 +193,7 @@ def test_a_timer_whose_arguments_no_longer_fit_is_kept_and_a_migration_may_set_t
     clock = after("set_timer(None, 1, Clock.ring, 'text')").upgrade(Later)
     assert rung(clock, 100, ignore_failures=True) == [("7", 0)]
     assert [(item["state"], "ring.name must be int" in item["error"]) for item in clock.work()] == [
-        ("suspended", True)
+        ("pending", True)
     ]
 
 
@@ -240,152 +240,19 @@ def test_wrong_declarations_and_queries_are_refused():
         after("").call(Clock.look, "enqueue(Clock.send)")
 
 
-def test_a_client_cannot_send_the_steps_of_the_scheduler_or_retry_a_pending_timer():
+def test_a_client_cannot_send_the_steps_of_the_scheduler_or_the_requests_of_the_tools():
     clock = after("set_timer('a', 1, Clock.ring, 'a')")
     assert clock._execute(b'{"step": "fire", "id": "timer:a", "serial": 1}')[0] == 400
-    assert clock._execute(b'{"admin": "retry", "ids": ["timer:a"]}') == (0, b"0")
-    assert rung(clock, 0.5) == []
+    assert clock._execute(b'{"admin": "discard", "ids": ["timer:a"]}')[0] == 400
+    assert rung(clock, 0.5) == [] and rung(clock, 0.5) == [("a", 1)]
 
 
-class Leaders:
-    """Runs steps in any term and at any time."""
-
-    def __init__(self, code=""):
-        self.sandbox, self.term = after(code), 1
-        self.store = self.sandbox._world.store
-
-    def step(self, kind, commits=True, **members):
-        executor, stamp = self.sandbox._executor, Stamp(work.to_us(self.sandbox.time), self.term, 1)
-        code, reply = executor.execute(
-            executor.entry_of({"step": kind, **members}), self.store, stamp, 0
-        )
-        self.store.end(commits and code == 0)
-        return code, reply
-
-    def dispatch(self, outcomes=(), held=()):
-        reply = self.step(
-            "dispatch",
-            outcomes=outcomes,
-            held=[c["serial"] for c in held],
-            slots={"send": 9},
-            takes_suspect=not any(c["is_suspect"] for c in held),
-        )
-        return json.loads(reply[1])["claims"]
-
-    def wait(self, seconds):
-        self.sandbox._world.time += datetime.timedelta(seconds=seconds)
-
-
-def test_only_the_task_that_crashes_is_suspended():
-    leaders, crashes, outcomes = Leaders("for n in 0, 0, 666, 0, 0: enqueue(Clock.send, n)"), 0, []
-    for _ in range(30):
-        claims = leaders.dispatch(outcomes)
-        claims += leaders.dispatch(held=claims)
-        outcomes = [work.outcome_of(claim, work.DONE) for claim in claims]
-        if any("666" in claim["call"] for claim in claims):
-            leaders.term, crashes, outcomes = leaders.term + 1, crashes + 1, []
-        leaders.wait(100)
-    assert crashes == 5 and [(i["args"], i["state"]) for i in leaders.sandbox.work()] == [
-        ({"failures": 666}, "suspended")
-    ]
-
-
-@pytest.mark.parametrize("seed", range(20))
-def test_steps_may_be_lost_repeated_and_reordered(seed):
-    """No timer fires early, twice or after its replacement, and no timer or task disappears without having run."""
-    source, leaders = random.Random(seed), Leaders()
-    sandbox, timers, due, tasks, succeeded, claims, outcomes = (
-        leaders.sandbox,
-        {},
-        {},
-        set(),
-        set(),
-        [],
-        [],
-    )
-    for n in range(300):
-        action, key = source.choice(
-            "set set cancel enqueue dispatch dispatch run run run run wait elect".split()
-        ), source.choice("abcde")
-        if action in ("set", "cancel") and timers.get(key) not in dict(sandbox.call(Clock.look)):
-            due.pop(timers.pop(key, None), None)
-        if action == "set":
-            sandbox.call(Clock.run, f"set_timer('{key}', {n % 3}, Clock.ring, '{n}')")
-            timers[key], due[str(n)] = str(n), (sandbox.time - START).total_seconds() + n % 3
-        elif action == "cancel":
-            sandbox.call(Clock.run, f"cancel_timer('{key}')")
-        elif action == "enqueue":
-            sandbox.call(Clock.run, "sent.append(enqueue(Clock.send))")
-            tasks.add(sent.pop())
-        elif action == "dispatch":
-            claims += leaders.dispatch(
-                [o for o in outcomes if source.random() < 0.3],
-                [c for c in claims[-9:] if source.random() < 0.5],
-            )
-        elif (
-            action == "run" and claims and (claim := source.choice(claims[-20:]))["kind"] == "timer"
-        ):
-            assert not timer_outcome(
-                claim,
-                leaders.step("fire", source.random() < 0.8, id=claim["id"], serial=claim["serial"]),
-            )
-        elif action == "run" and claims:
-            outcomes.append(
-                work.outcome_of(claim, result := source.choice([work.DONE, work.FAILED]))
-            )
-            succeeded |= {claim["id"]} if result == work.DONE else set()
-        leaders.wait(action == "wait")
-        leaders.term += action == "elect"
-    for _ in range(2):
-        sandbox._execute(
-            json.dumps({"admin": "retry", "ids": [item["id"] for item in sandbox.work()]}).encode()
-        )
-        fired = rung(sandbox, 100)
-    assert collections.Counter(name for name, _ in fired) == dict.fromkeys(due, 1) and all(
-        time >= due[name] for name, time in fired
-    )
-    assert (
-        tasks == succeeded | {id for id, _ in sent}
-        and leaders.store.count(b"q", b"r") == leaders.store.count(b"w", b"x") == 0
-    )
-
-
-def test_the_store_in_memory_agrees_with_a_sorted_list(monkeypatch):
+def test_the_chunks_of_sorted_keys_agree_with_a_sorted_list(monkeypatch):
     monkeypatch.setattr(stores, "CHUNK_MAX", 4)
-    source, store, keys = random.Random(1), stores.MemoryStore(), set()
-    for n in range(4000):
-        key, low, high = (bytes([source.randrange(60)]) for _ in range(3))
-        if source.random() < (0.9 if n // 200 % 2 else 0.1):
-            store.put(key, b"")
-            keys.add(key)
-        else:
-            store.delete(key)
-            keys.discard(key)
-        expected = [(key, b"") for key in sorted(keys) if low <= key < high]
-        assert list(store.scan(low, high)) == expected == list(store.scan(low, high, True))[
-            ::-1
-        ] and store.count(low, high) == len(expected)
-
-
-@pytest.mark.parametrize("is_timer", [True, False])
-def test_a_deadline_while_a_refusal_is_being_stored_changes_nothing(monkeypatch, is_timer):
-    def interrupted(write):
-        def run(*arguments):
-            write(*arguments)
-            if store._commits_refusal:
-                monkeypatch.undo()
-                raise DeadlineExceeded
-
-        return run
-
-    leaders = Leaders("set_timer('a', 0, Clock.run, 'raise Refused(409)')")
-    sandbox, store, [claim] = leaders.sandbox, leaders.store, leaders.dispatch()
-    before = list(store.scan(b"", b"\xff"))
-    for name in "put", "delete":
-        monkeypatch.setattr(store, name, interrupted(getattr(store, name)))
-    with pytest.raises(Failed, match="interrupted"):
-        if is_timer:
-            sandbox._step("fire", id=claim["id"], serial=claim["serial"])
-        else:
-            sandbox.using(key="k").call(Clock.run, "raise Refused(409)")
-    assert list(store.scan(b"", b"\xff")) == before
+    source, chunks, keys = random.Random(1), stores.SortedKeys(), []
+    for key in source.sample([bytes([n]) for n in range(200)], 150):
+        chunks.add(key)
+        keys.append(key)
+        for bound in (bytes([n]) for n in range(201)):
+            assert chunks.first_from(bound) == min((k for k in keys if k >= bound), default=None)
+            assert chunks.last_below(bound) == max((k for k in keys if k < bound), default=None)

@@ -5,7 +5,6 @@
 
 #include "base/errors.h"
 
-#define TERM 1
 /* At one instant: how often work may add further work, and how many items it may add in all. */
 #define GENERATIONS_MAX 10000
 #define OFFSPRING_MAX 1000000
@@ -14,6 +13,7 @@ void zn_sandbox_open(struct zn_sandbox *sandbox, uint64_t time_us, const zmqnet_
 {
     sandbox->quota.bytes_max = UINT64_MAX / 2;
     sandbox->time_us = time_us;
+    sandbox->term = 1;
     zn_records_open(&sandbox->records, &sandbox->quota, ZMQNET_TXN_MAX);
     if (from)
         sandbox->records.now.published = zn_tree_clone(from->tree);
@@ -87,7 +87,7 @@ zmqnet_result zn_sandbox_execute(struct zn_sandbox_release *release, struct zn_s
     const struct zmqnet_request request = {
         .body = body.n > 0 ? body.at : NULL,
         .body_bytes = body.n,
-        .term = TERM,
+        .term = sandbox->term,
         .index = ++sandbox->index,
         .time_us = sandbox->time_us,
         .version = 1,
@@ -139,7 +139,7 @@ static void turn(struct zn_sandbox_release *release)
 {
     uint64_t time_us = release->sandbox->time_us;
     const struct zn_scheduler_facts facts = {
-        .now_us = time_us + 1, .term = TERM, .clock_us = time_us, .time_us = time_us};
+        .now_us = time_us + 1, .term = release->sandbox->term, .clock_us = time_us, .time_us = time_us};
     zn_scheduler_turn(&release->scheduler, &facts);
 }
 

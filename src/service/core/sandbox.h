@@ -17,7 +17,7 @@ struct zn_sandbox {
     struct zn_records records;
     struct zmqnet_txn txn;
     struct zn_bytes entry; /* of the last transaction */
-    uint64_t time_us, index;
+    uint64_t time_us, term, index;
     bool is_in_call;
 };
 
