@@ -159,6 +159,8 @@ static void end_run(struct zn_scheduler *s, struct zn_attempt *a)
     assert(a->run != RETURNED);
     a->run = RETURNED;
     s->review_us = 0;
+    /* While a suspect runs, a dispatch ignores the due times of the other suspects. */
+    s->is_dispatch_due |= a->grant.is_suspect;
     if (!is_task(a)) {
         s->firing_n--;
         return;
@@ -192,6 +194,7 @@ static void time_out(struct zn_scheduler *s, struct zn_attempt *a)
     if (a->interruption == UNDISTURBED)
         set_order(s, a, true);
     a->interruption = TIMED_OUT;
+    s->is_dispatch_due |= a->grant.is_suspect;
     state_of(s, a)->overdue_n++;
     zn_function_count(a->function, ZMQNET_CODE_FAILED, s->facts.now_us - a->started_us);
 }

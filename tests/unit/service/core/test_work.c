@@ -57,9 +57,8 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     } else if (call.kind == ENQUEUE) {
         zmqnet_task_enqueue(txn, "send", &call.number, sizeof call.number, NULL);
     } else if (call.kind == RING) {
-        const void *value;
-        size_t value_bytes;
-        assert_false(zmqnet_txn_get(txn, &call.number, sizeof call.number, &value, &value_bytes));
+        struct zmqnet_record record;
+        assert_false(zmqnet_txn_get(txn, &call.number, sizeof call.number, &record));
         zmqnet_txn_put(txn, &call.number, sizeof call.number, &request->time_us, 8);
     } else {
         zmqnet_timer_set(txn, &timer);
@@ -88,11 +87,10 @@ static void enqueue(uint32_t tasks_n)
 /* Returns 0 if the timer has not fired. */
 static uint64_t rung_us(uint32_t number)
 {
-    const void *value;
-    size_t value_bytes;
+    struct zmqnet_record record;
     uint64_t time_us = 0;
-    if (zmqnet_txn_get(&w.log.records.view, &number, sizeof number, &value, &value_bytes))
-        memcpy(&time_us, value, sizeof time_us);
+    if (zmqnet_txn_get(&w.log.records.view, &number, sizeof number, &record))
+        memcpy(&time_us, record.value, sizeof time_us);
     return time_us;
 }
 
@@ -178,19 +176,24 @@ static zmqnet_result execute_step(struct zn_slice step)
     return zn_sandbox_execute(&w.process, step, ZMQNET_AUTHORITY_TIMER);
 }
 
-/* Runs steps until the scheduler has to wait. */
+/* Returns false if the scheduler has to wait. */
+static bool run_step(void)
+{
+    struct zn_attempt *timer = NULL;
+    begin_turn();
+    if (!zn_scheduler_take_step(&w.process.scheduler, &w.process.step, &timer))
+        return false;
+    zmqnet_result result = {.status = ZMQNET_ENOMEM};
+    if (!w.process.step.has_failed)
+        result = execute_step(zn_writer_slice(&w.process.step));
+    zn_scheduler_step_ended(&w.process.scheduler, timer, &result);
+    return true;
+}
+
 static void settle(void)
 {
-    for (;;) {
-        struct zn_attempt *timer = NULL;
-        begin_turn();
-        if (!zn_scheduler_take_step(&w.process.scheduler, &w.process.step, &timer))
-            return;
-        zmqnet_result result = {.status = ZMQNET_ENOMEM};
-        if (!w.process.step.has_failed)
-            result = execute_step(zn_writer_slice(&w.process.step));
-        zn_scheduler_step_ended(&w.process.scheduler, timer, &result);
-    }
+    while (run_step())
+        continue;
 }
 
 /* Only the deadline that the scheduler has named wakes it. */
@@ -237,6 +240,18 @@ TEST_WITH(only_the_task_that_kills_its_process_is_suspended, begin, end)
     assert_int_equal(w.log.term, 1 + ZN_LOSSES_OF_CULPRIT);
     assert_int_equal(count(ZN_ITEM_STATES), 1);
     assert_int_equal(count("s"), 1);
+}
+
+TEST_WITH(each_suspect_timer_is_followed_by_the_next_one, begin, end)
+{
+    for (uint32_t number = 0; number < 3; number++)
+        assert_int_equal(call((struct call){.kind = SET, .key = (char)number, .number = number}), 0);
+    for (int i = 0; i < ZN_LOSSES_OF_SUSPECT; i++) {
+        assert_true(run_step()); /* the dispatch */
+        kill_process();
+    }
+    wait_for(ZN_MINUTE);
+    assert_int_equal(count(ZN_ITEM_STATES), 0);
 }
 
 TEST_WITH(a_death_after_sigterm_counts_against_no_task, begin, end)
