@@ -94,7 +94,7 @@ struct zmqnet_entry {
      * that the clocks of a majority of the voters had reached. It never decreases within a log, so
      * it stands still while those clocks are behind it. Several entries may have the same time. A
      * restored log does not carry over the time of the old log, but entries that the backup
-     * contains keep their times. */
+     * contains keep their times. zmqnet_service_reset_clock() is the only other way back. */
     uint64_t time_us;
 };
 

@@ -178,6 +178,8 @@ def test_work_drains_from_a_store_that_is_above_its_limit():
     with workshop() as mesh:
         mesh.serve("app:Workshop", "--paused")
         mesh.add(("hasty", "fails", "1 / 0"), *[("ring", str(n), "") for n in range(600)])
+        for n in range(3):  # so that the store also exceeds its reserve for the texts of errors
+            mesh.add(("ring", f"later{n}", "#" * 100_000), delay=3600)
         mesh.serve("app:Workshop", "--records-bytes-max", "1000")
         wait_until(
             lambda: len(mesh.notes()) == 600 and mesh.items("suspended"),
@@ -185,7 +187,7 @@ def test_work_drains_from_a_store_that_is_above_its_limit():
             "the timers fire, and the task is suspended",
         )
         assert "the store was full" in mesh.items("suspended")["fails"]["error"]
-        assert mesh.zmqnet("discard", "--all").code == 0
+        assert mesh.zmqnet("discard", "--all", "--state", "any").code == 0
         mesh.wait_drained()
 
 
