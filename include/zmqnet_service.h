@@ -33,8 +33,8 @@ extern "C" {
  * KEY_REUSED  the call's idempotency key belongs to another call
  * NOT_YET     only another release can run the call. A timer or a task then waits, without counting
  *             a failure, and the outcome is not stored under an idempotency key
- * FAILED      the call has failed. Like a negative value, this code and the higher ones do not count
- *             as refusals: a timer is retried, and the outcome is not stored under a key */
+ * FAILED      the call has failed. Like a negative value, this code and the higher ones do not
+ *             count as refusals: a timer is retried, and the outcome is not stored under a key */
 #define ZMQNET_CODE_INTERNAL 403
 #define ZMQNET_CODE_KEY_REUSED 422
 #define ZMQNET_CODE_NOT_YET 501

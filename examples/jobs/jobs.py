@@ -77,19 +77,19 @@ class Jobs:
     def fail(self, id: int, token: UUID, error: str) -> None:
         retry(self.leased(id, token), error)
 
-    @zmqnet.command
+    @zmqnet.command(internal=True)
     def expire(self, id: int) -> None:
         retry(self.jobs[id], "the lease has expired")
 
-    @zmqnet.command
+    @zmqnet.command(internal=True)
     def release(self, id: int) -> None:
         self.jobs[id].state = "ready"
 
-    @zmqnet.command
+    @zmqnet.command(internal=True)
     def forget(self, id: int) -> None:
         del self.jobs[id]
 
-    @zmqnet.task(timeout=15, attempts=15)
+    @zmqnet.task(timeout=15)
     @staticmethod
     def call_webhook(task: zmqnet.Task, url: str, id: int, state: State) -> None:
         """It may run twice, so the receiver gets a key with which it can detect a repeat."""

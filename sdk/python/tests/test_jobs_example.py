@@ -432,7 +432,7 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
         ) == len(ids)
         wait_until(
             lambda: [
-                (row["call"], row["pending"]) for row in mesh.read({"admin": "backlog"}, "Jobs")
+                (row["call"], row["pending"]) for row in mesh.operate({"admin": "backlog"}, "Jobs")
             ]
             == [("forget", len(ids))],
             60,

@@ -833,7 +833,9 @@ def test_the_records_of_an_expired_key_are_deleted():
     assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
 
 
-@pytest.mark.parametrize("size, kept", [(0, 100_000), ((1 << 20) - 200, 64)], ids=["number", "bytes"])
+@pytest.mark.parametrize(
+    "size, kept", [(0, 100_000), ((1 << 20) - 200, 64)], ids=["number", "bytes"]
+)
 def test_the_oldest_keys_make_room(size, kept):
     runs = collections.Counter()
 
@@ -1654,7 +1656,9 @@ def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
         definition.code = definition.code._replace(hash=name)
         running[member] = deploy.Release(definition, member)
         sandbox._join(definition)
-        while step := running[member].plan(catalog.read_schema(sandbox._world.read()), members).step:
+        while (
+            step := running[member].plan(catalog.read_schema(sandbox._world.read()), members).step
+        ):
             code, reply = send(sandbox, sandbox._executor.entry_of(step))
             if code:
                 send(sandbox, sandbox._executor.entry_of(deploy.failure_of(step, reply)))

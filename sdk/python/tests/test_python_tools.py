@@ -189,8 +189,8 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
     with Services(3) as mesh:
         mesh.write("new", NEW)
         mesh.serve("new:Club")
-        mesh.append({"admin": "begin_import", "id": "first"}, "Club")
-        mesh.append({"admin": "import", "id": "first", "text": f"{ADA}\n{task}"}, "Club")
+        mesh.operate({"admin": "begin_import", "id": "first"}, "Club")
+        mesh.operate({"admin": "import", "id": "first", "text": f"{ADA}\n{task}"}, "Club")
         mesh.serve("new:Club")
         with pytest.raises(zmqnet.Refused, match="an import has not finished"):
             mesh.append({"call": "leave", "args": {"id": 1}}, "Club")
@@ -209,9 +209,9 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
         done = mesh.tool("import", "new:Club", "-", stdin=task + ADA.replace("1", "7"))
         assert done.code == 0 and "keep their defaults: motto" in done.err
         with pytest.raises(zmqnet.Refused, match="another import"):
-            mesh.append({"admin": "import", "id": "first", "text": task}, "Club")
+            mesh.operate({"admin": "import", "id": "first", "text": task}, "Club")
         with pytest.raises(zmqnet.Refused, match="already has data"):
-            mesh.append({"admin": "begin_import", "id": "third"}, "Club")
+            mesh.operate({"admin": "begin_import", "id": "third"}, "Club")
         assert (
             mesh.read({"call": "fees"}, "Club") == [7]
             and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0

@@ -89,14 +89,12 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
         assert (
             mesh.zmqnet("retry", mesh.items("pending")["slow2"]["id"]).code
             == mesh.zmqnet("discard", "typo").code
-            == 1
+            == 8
         )
         assert mesh.zmqnet("discard").code == 2
         assert mesh.zmqnet("discard", "--call", "hasty").out == "2 discarded\n"
         assert (
-            mesh.zmqnet("discard", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]
-            ).out
-            == "1 discarded\n"
+            mesh.zmqnet("discard", mesh.items("suspended")["awaits"]["id"]).out == "1 discarded\n"
         )
         for name in "fixed", "go":
             (mesh.dir / name).touch()
@@ -324,7 +322,7 @@ def test_all_work_of_a_paused_service_can_be_discarded():
         mesh.serve("app:Workshop", "--paused")
         assert "--state any" in mesh.zmqnet("discard", "--all").err
         assert mesh.zmqnet("retry", "--call", "typo").code == 1
-        assert "no service named workshop" in mesh.zmqnet("work", "--log-name", "workshop").err
+        assert "no log named workshop" in mesh.zmqnet("work", "--log-name", "workshop").err
         assert mesh.zmqnet("discard", "--all", "--state", "any").out == "2 discarded\n"
 
 

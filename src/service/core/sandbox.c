@@ -138,8 +138,10 @@ zmqnet_result zn_sandbox_query(struct zn_sandbox_release *release, struct zn_sli
 static void turn(struct zn_sandbox_release *release)
 {
     uint64_t time_us = release->sandbox->time_us;
-    const struct zn_scheduler_facts facts = {
-        .now_us = time_us + 1, .term = release->sandbox->term, .clock_us = time_us, .time_us = time_us};
+    const struct zn_scheduler_facts facts = {.now_us = time_us + 1,
+                                             .term = release->sandbox->term,
+                                             .clock_us = time_us,
+                                             .time_us = time_us};
     zn_scheduler_turn(&release->scheduler, &facts);
 }
 

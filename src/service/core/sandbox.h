@@ -66,7 +66,7 @@ struct zn_sandbox_event {
 };
 
 /* Moves the clock towards `end_us`, and runs each item at its due time, one after the other. After
- * any event but ARRIVED, the clock stays at the time of that event, and the call may be repeated. */
+ * any event but ARRIVED, the clock stays at the time of that event. The call may be repeated. */
 void zn_sandbox_advance(struct zn_sandbox_release *release, uint64_t end_us,
                         struct zn_sandbox_event *event);
 /* Stores the outcome of the attempt with this number. */

@@ -17,8 +17,8 @@ Records = typing.Iterator[tuple[bytes, bytes]]
 CHUNK_MAX = 2000
 
 
-# The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`. A caller may put
-# and delete records between two steps of a scan. A write that the library refuses raises
+# The functions of include/zmqnet_txn.h. A range includes `low` and excludes `high`. A caller may
+# put and delete records between two steps of a scan. A write that the library refuses raises
 # WriteFailed, and the library explains the reason to the service's caller by itself.
 Store = lib.Txn
 

@@ -245,7 +245,8 @@ TEST_WITH(only_the_task_that_kills_its_process_is_suspended, begin, end)
 TEST_WITH(each_suspect_timer_is_followed_by_the_next_one, begin, end)
 {
     for (uint32_t number = 0; number < 3; number++)
-        assert_int_equal(call((struct call){.kind = SET, .key = (char)number, .number = number}), 0);
+        assert_int_equal(call((struct call){.kind = SET, .key = (char)number, .number = number}),
+                         0);
     for (int i = 0; i < ZN_LOSSES_OF_SUSPECT; i++) {
         assert_true(run_step()); /* the dispatch */
         kill_process();
@@ -346,10 +347,7 @@ struct history {
     struct zn_writer steps[STEPS_MAX];
 };
 
-static uint32_t draw(struct history *h, uint32_t n)
-{
-    return (uint32_t)zn_rand_below(&h->rand, n);
-}
+static uint32_t draw(struct history *h, uint32_t n) { return (uint32_t)zn_rand_below(&h->rand, n); }
 
 static void change_timer(struct history *h, uint32_t number, bool is_set)
 {
