@@ -244,7 +244,7 @@ def test_constants_are_those_of_the_headers(tmp_path):
     checks = "".join(
         f'_Static_assert({name} == ({value}), "{name}");\n' for value, name in constants
     )
-    (tmp_path / "constants.c").write_text("#include <zmqnet_raft.h>\n" + checks)
+    (tmp_path / "constants.c").write_text("#include <zmqnet_service.h>\n" + checks)
     done = proc.run("cc", "-fsyntax-only", f"-I{env.ROOT / 'include'}", tmp_path / "constants.c")
     assert done.code == 0, done
 

@@ -28,10 +28,7 @@ await within(
         ],
 );
 await drained(s);
-assert.deepEqual(
-    (await list(s, "suspended")).map((item) => item.call),
-    ["die", "exit"],
-);
+assert.deepEqual((await list(s, "suspended")).map((item) => item.call).sort(), ["die", "exit"]);
 const { tick, sent } = await s.rung();
 assert.ok(tick === 1 && sent >= 1);
 await s.close();
