@@ -368,7 +368,7 @@ static struct result end_unsuccessful_timer(struct zn_core *core, const struct z
 }
 
 static struct result fire(struct zn_core *core, const struct zmqnet_request *step,
-                          const struct zn_claim *claim)
+                          const struct zn_item_claim *claim)
 {
     struct zn_core_call *call = &core->call;
     zmqnet_txn *txn = call->work.store.txn;
@@ -401,7 +401,7 @@ static struct result run_step(struct zn_core *core, const struct zmqnet_request 
 {
     struct zn_slice in = {request->body, request->body_bytes};
     struct zn_step_head head;
-    struct zn_claim claim;
+    struct zn_item_claim claim;
     zn_writer_reset(&core->reply);
     bool is_valid = zn_step_take_head(&in, &head);
     if (is_valid && head.kind == ZN_STEP_FIRE && zn_step_take_claim(&in, &claim))

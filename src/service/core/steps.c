@@ -28,7 +28,7 @@ bool zn_step_take_head(struct zn_slice *in, struct zn_step_head *head)
     return ZN_STEP_REPORT <= head->kind && head->kind <= ZN_STEP_FIRE;
 }
 
-void zn_step_add_claim(struct zn_writer *out, const struct zn_claim *claim)
+void zn_step_add_claim(struct zn_writer *out, const struct zn_item_claim *claim)
 {
     zn_writer_add_sized(out, claim->id);
     zn_writer_add_word(out, claim->serial);
@@ -36,17 +36,17 @@ void zn_step_add_claim(struct zn_writer *out, const struct zn_claim *claim)
     zn_writer_add_word(out, claim->failures);
 }
 
-bool zn_step_take_claim(struct zn_slice *in, struct zn_claim *claim)
+bool zn_step_take_claim(struct zn_slice *in, struct zn_item_claim *claim)
 {
     struct zn_slice id;
     uint64_t words[3];
     if (!zn_slice_take_sized(in, &id) || !zn_slice_take_words(in, words, 3))
         return false;
-    *claim = (struct zn_claim){id, words[0], words[1], words[2]};
+    *claim = (struct zn_item_claim){id, words[0], words[1], words[2]};
     return true;
 }
 
-void zn_step_add_outcome(struct zn_writer *out, const struct zn_claim *claim,
+void zn_step_add_outcome(struct zn_writer *out, const struct zn_item_claim *claim,
                          const struct zn_attempt_outcome *outcome)
 {
     zn_step_add_claim(out, claim);
@@ -56,7 +56,7 @@ void zn_step_add_outcome(struct zn_writer *out, const struct zn_claim *claim,
     zn_writer_add_sized(out, outcome->error);
 }
 
-static bool take_outcome(struct zn_slice *in, struct zn_claim *claim,
+static bool take_outcome(struct zn_slice *in, struct zn_item_claim *claim,
                          struct zn_attempt_outcome *outcome)
 {
     uint64_t words[3];
@@ -97,7 +97,7 @@ static bool settle_all(struct zn_work *work, struct zn_slice *in)
     if (!zn_slice_take_words(in, &n, 1))
         return false;
     for (; n > 0; n--) {
-        struct zn_claim claim;
+        struct zn_item_claim claim;
         struct zn_attempt_outcome outcome;
         if (!take_outcome(in, &claim, &outcome))
             return false;

@@ -47,7 +47,7 @@ struct zn_step_head {
 
 /* An item that a dispatch has claimed for the scheduler. */
 struct zn_grant {
-    struct zn_claim claim;
+    struct zn_item_claim claim;
     uint32_t function;
     bool is_suspect;
     struct zn_slice body; /* of a task */
@@ -56,9 +56,9 @@ struct zn_grant {
 /* Each zn_step_take_ function returns false if the input is malformed. */
 void zn_step_add_head(struct zn_writer *out, struct zn_step_head head);
 bool zn_step_take_head(struct zn_slice *in, struct zn_step_head *head);
-void zn_step_add_claim(struct zn_writer *out, const struct zn_claim *claim);
-bool zn_step_take_claim(struct zn_slice *in, struct zn_claim *claim);
-void zn_step_add_outcome(struct zn_writer *out, const struct zn_claim *claim,
+void zn_step_add_claim(struct zn_writer *out, const struct zn_item_claim *claim);
+bool zn_step_take_claim(struct zn_slice *in, struct zn_item_claim *claim);
+void zn_step_add_outcome(struct zn_writer *out, const struct zn_item_claim *claim,
                          const struct zn_attempt_outcome *outcome);
 bool zn_step_take_grant(struct zn_slice *in, struct zn_grant *grant);
 

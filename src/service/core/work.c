@@ -315,7 +315,7 @@ static void clear_suspicion(struct zn_work *work, struct zn_item *item)
     change_state(work, item, item->state == ZN_ITEM_SUSPECT ? ZN_ITEM_PENDING : item->state);
 }
 
-void zn_work_settle(struct zn_work *work, const struct zn_claim *claim,
+void zn_work_settle(struct zn_work *work, const struct zn_item_claim *claim,
                     const struct zn_attempt_outcome *outcome)
 {
     struct zn_item item;

@@ -96,14 +96,14 @@ struct zn_attempt_outcome {
 };
 
 /* Identifies one attempt of an item. */
-struct zn_claim {
+struct zn_item_claim {
     struct zn_slice id;
     uint64_t serial, term, failures;
 };
 
 /* Stores the outcome of an attempt. A success counts even if a former leader reports it. A failure
  * counts only while its attempt is the current one, so it cannot count twice. */
-void zn_work_settle(struct zn_work *work, const struct zn_claim *claim,
+void zn_work_settle(struct zn_work *work, const struct zn_item_claim *claim,
                     const struct zn_attempt_outcome *outcome);
 void zn_work_excuse(struct zn_work *work);
 /* Requeues a RUNNING item that the leader's scheduler does not hold. */
