@@ -7,9 +7,11 @@
     log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
     log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
     log_service.py timers DIR TIMERS                         the CPU time that so many pending timers take; how late a timer fires
+    log_service.py keys DIR                                  the CPU time of a command, with and without an idempotency key
 """
 import asyncio
 import contextlib
+import itertools
 import json
 import pathlib
 import signal
@@ -27,6 +29,7 @@ FEW_RECORDS = 1000
 PAIRS = 1000
 IDLE_SECONDS = 10
 ALARMS = 100
+KEYS_ROUNDS, KEYS_CALLS, KEYS_IN_FLIGHT = 30, 5000, 64
 PAGE_SECONDS = 0.01  # of computing, for each request to the busy web server
 
 
@@ -267,7 +270,32 @@ def timers(directory, pending):
         )
 
 
-if sys.argv[1] == "timers":
+async def keys(directory):
+    """The process is both the replica and the caller. The last rounds also evict keys."""
+
+    async def cpu_us(handle_of):
+        async def work(numbers):
+            for number in numbers:
+                await handle_of(number).call(Shop.add, "tea", 1)
+
+        numbers, begin = itertools.islice(counter, KEYS_CALLS), time.process_time()
+        await asyncio.gather(*(work(numbers) for _ in range(KEYS_IN_FLIGHT)))
+        return 1e6 * (time.process_time() - begin) / KEYS_CALLS
+
+    counter = itertools.count()
+    async with zmqnet.open(Shop, data_dir=directory, timeout=TIMEOUT_SECONDS) as shop:
+        rounds = [
+            (await cpu_us(lambda _: shop), await cpu_us(lambda n: shop.using(key=f"order-{n}")))
+            for _ in range(KEYS_ROUNDS)
+        ]
+    plain_us, keyed_us = map(statistics.median, zip(*rounds))
+    ratio = statistics.median(keyed / plain for plain, keyed in rounds)
+    print(json.dumps({"plain_us": plain_us, "keyed_us": keyed_us, "ratio": ratio}), flush=True)
+
+
+if sys.argv[1] == "keys":
+    asyncio.run(keys(*sys.argv[2:]))
+elif sys.argv[1] == "timers":
     timers(*sys.argv[2:])
 elif sys.argv[1] == "snapshot":
     snapshot(*sys.argv[2:])

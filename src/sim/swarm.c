@@ -860,6 +860,10 @@ static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint3
             add_step(plan, r, action, SIM_TARGET_LEADER, at_ms + 3500 * i, below(r, 2000));
         break;
     }
+    case 4: /* The timers that are claimed together become suspects. */
+        plan->deadly_timers = 2 + below(r, 4);
+        plan->quiet_from_ms = at_ms;
+        break;
     default: break;
     }
 }

@@ -7,6 +7,7 @@
 #include "service/pool.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
+#include "sim/nemesis.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 
@@ -107,6 +108,7 @@ static struct effects *effects; /* by the number of a task's ticket */
 static size_t effects_n, effects_capacity;
 static bool *was_claimed; /* by the number of a timer's ticket */
 static size_t timers_n, timers_capacity;
+static uint64_t deaths_n; /* of processes that a timer has killed */
 static enum { AS_PLANNED, QUIET, BUSY } phase;
 
 static struct replica *replica_of(const struct sim_host_log *log)
@@ -305,6 +307,10 @@ static int fire(struct sim_host_log *log, const struct zmqnet_request *request, 
     if (request->time_us < due_us)
         SIM_FAIL(WORK, log->host, "log %u: timer %u fires %" PRIu64 " us early", log->number,
                  timer.number, due_us - request->time_us);
+    if (phase == AS_PLANNED && is_quiet() && deaths_n < sim_world.plan->deadly_timers) {
+        deaths_n++;
+        sim_nemesis_kill_caller();
+    }
     put(txn, TIMER, ticket->slot, NULL, 0);
     /* A chain keeps the scheduler at work during a quiet period. */
     if (timer.chain_n > 0) {
