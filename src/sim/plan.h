@@ -80,8 +80,8 @@
     X(keys_max, 0, 0, 100)      /* idempotency keys that the core keeps; 0: as in production */    \
     X(periodic_ms, 0, 0, 10000) /* the interval of the periodic command, at least 10; 0: none */   \
     /* If not 0: from this time until the faults have ended, no call wakes the scheduler. */       \
-    X(deadly_timers, 0, 0, 100)                                                                    \
     X(quiet_from_ms, 0, 0, 1000000)                                                                \
+    X(deadly_timers, 0, 0, 100) /* executions of timers that kill their process in that period */  \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     /* The program's states grow with each append, until the states of all logs together have */   \
     /* grown by this many bytes. */                                                                \

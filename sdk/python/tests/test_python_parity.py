@@ -169,7 +169,7 @@ RECORDS = {
     "member": ("Machine", "status="),  # for the HTTP server; a program calls status()
     "problem": ("Problem", ""),
     "entry": ("Entry", ""),
-    "query": ("Query", "body= token= txn="),  # it is the body
+    "query": ("Query", "authority= body= token= txn="),  # it is the body
     "snapshot": ("Snapshot", ""),
     "shard": ("Shard", "raft= has_left="),  # its name leads to the log; `drop` is told
     "raft_event": ("LogEvent", ""),
