@@ -861,7 +861,7 @@ static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint3
         break;
     }
     case 4: /* The timers that are claimed together become suspects. */
-        plan->deadly_timers = 2 + below(r, 4);
+        plan->deadly_timers = 2 + below(r, 8);
         plan->quiet_from_ms = at_ms;
         break;
     default: break;
