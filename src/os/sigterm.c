@@ -13,36 +13,113 @@
 static atomic_uint state;
 static atomic_int owner_pid; /* a child of fork() inherits the handler, but none of the holders */
 
-static struct sigaction previous;
+/* A program may save our handler, and later call it or install it again. The handler must then
+ * still stand for the disposition that it has replaced. So each disposition gets its own. */
+#define HANDLERS_N 8
+static struct sigaction replaced[HANDLERS_N];
+static int replaced_n;
 static atomic_flag is_changing = ATOMIC_FLAG_INIT;
 
-static void on_sigterm(int number);
+static void on_sigterm(int slot, siginfo_t *info, void *context);
 
-static bool is_ours(const struct sigaction *action) { return action->sa_handler == on_sigterm; }
+#define DEFINE_HANDLER(slot)                                                                       \
+    static void handler_##slot(int number, siginfo_t *info, void *context)                         \
+    {                                                                                              \
+        (void)number;                                                                              \
+        on_sigterm(slot, info, context);                                                           \
+    }
+DEFINE_HANDLER(0)
+DEFINE_HANDLER(1)
+DEFINE_HANDLER(2)
+DEFINE_HANDLER(3)
+DEFINE_HANDLER(4)
+DEFINE_HANDLER(5)
+DEFINE_HANDLER(6)
+DEFINE_HANDLER(7)
+
+static void (*const handlers[HANDLERS_N])(int, siginfo_t *, void *) = {
+    handler_0, handler_1, handler_2, handler_3, handler_4, handler_5, handler_6, handler_7};
+
+/* Returns -1 unless one of our handlers is installed. */
+static int installed_slot(struct sigaction *present)
+{
+    sigaction(SIGTERM, NULL, present);
+    for (int slot = 0; slot < HANDLERS_N; slot++)
+        if (present->sa_sigaction == handlers[slot])
+            return slot;
+    return -1;
+}
 
 static void put_back(void)
 {
     struct sigaction present;
-    if (sigaction(SIGTERM, NULL, &present) == 0 && is_ours(&present))
-        sigaction(SIGTERM, &previous, NULL);
+    int slot = installed_slot(&present);
+    if (slot >= 0)
+        sigaction(SIGTERM, &replaced[slot], NULL);
 }
 
-static void on_sigterm(int number)
+/* Returns false if nobody holds the signal back, or if it is the second one. */
+static bool delay(void)
+{
+    unsigned holds = getpid() == owner_pid ? atomic_load(&state) : 0;
+    while (holds != 0 && !(holds & PENDING))
+        if (atomic_compare_exchange_weak(&state, &holds, holds | PENDING))
+            return true;
+    return false;
+}
+
+static void call_replaced(int slot, siginfo_t *info, void *context)
+{
+    /* A handler that the program has installed twice would call itself through ours for ever. */
+    static atomic_bool is_calling[HANDLERS_N];
+    const struct sigaction *action = &replaced[slot];
+    if (action->sa_handler == SIG_DFL || atomic_exchange(&is_calling[slot], true))
+        return;
+    if (action->sa_flags & SA_SIGINFO)
+        action->sa_sigaction(SIGTERM, info, context);
+    else
+        action->sa_handler(SIGTERM);
+    atomic_store(&is_calling[slot], false);
+}
+
+static void on_sigterm(int slot, siginfo_t *info, void *context)
 {
     int error = errno;
     struct sigaction present;
-    /* A handler of the program that has replaced ours may call ours, and has the signal already. */
-    bool is_chained = sigaction(number, NULL, &present) == 0 && !is_ours(&present);
-    unsigned holds = getpid() == owner_pid ? atomic_load(&state) : 0;
-    bool is_held = false;
-    while (!is_chained && !is_held && holds != 0 && !(holds & PENDING))
-        is_held = atomic_compare_exchange_weak(&state, &holds, holds | PENDING);
-    if (!is_chained && !is_held) {
+    if (installed_slot(&present) != slot) {
+        /* A later handler of the program has the signal already, and passes it on. */
+        call_replaced(slot, info, context);
+    } else if (!delay()) {
         atomic_fetch_and(&state, ~PENDING);
         put_back();
-        kill(getpid(), number);
+        kill(getpid(), SIGTERM);
     }
     errno = error;
+}
+
+static bool is_same(const struct sigaction *a, const struct sigaction *b)
+{
+    for (int number = 1; number < NSIG; number++)
+        if (sigismember(&a->sa_mask, number) != sigismember(&b->sa_mask, number))
+            return false;
+    return a->sa_handler == b->sa_handler && a->sa_flags == b->sa_flags;
+}
+
+static void replace(const struct sigaction *present)
+{
+    int slot = 0;
+    while (slot < replaced_n && !is_same(&replaced[slot], present))
+        slot++;
+    if (slot == HANDLERS_N)
+        return;
+    if (slot == replaced_n)
+        replaced[replaced_n++] = *present;
+    /* A program that relies on EINTR gets it when the signal is sent again. */
+    const struct sigaction ours = {.sa_sigaction = handlers[slot],
+                                   .sa_flags = SA_SIGINFO | SA_RESTART | SA_ONSTACK};
+    struct sigaction displaced;
+    if (sigaction(SIGTERM, &ours, &displaced) == 0 && !is_same(&displaced, present))
+        sigaction(SIGTERM, &displaced, NULL); /* the program has just changed it */
 }
 
 void zn_sigterm_intercept(void)
@@ -50,14 +127,8 @@ void zn_sigterm_intercept(void)
     struct sigaction present;
     if (atomic_flag_test_and_set(&is_changing))
         return;
-    if (sigaction(SIGTERM, NULL, &present) == 0 && !is_ours(&present) &&
-        present.sa_handler != SIG_IGN) {
-        /* A program that relies on EINTR gets it when the signal is sent again. */
-        const struct sigaction ours = {.sa_handler = on_sigterm,
-                                       .sa_flags = SA_RESTART | SA_ONSTACK};
-        previous = present;
-        sigaction(SIGTERM, &ours, &previous);
-    }
+    if (installed_slot(&present) < 0 && present.sa_handler != SIG_IGN)
+        replace(&present);
     atomic_flag_clear(&is_changing);
 }
 

@@ -14,7 +14,8 @@
 #include <stdbool.h>
 
 /* Puts our handler in front of the present disposition, unless the signal is ignored. Repeat the
- * call from time to time, because the program may install another handler. */
+ * call from time to time, because the program may install another handler. A program that has used
+ * more than 8 different dispositions keeps the further ones to itself. */
 void zn_sigterm_intercept(void);
 /* Removes our handler, unless the signal is being held back. */
 void zn_sigterm_restore(void);
