@@ -88,6 +88,12 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
 {
     struct zn_service_driver *driver = arg;
     driver->executing_index = request->index;
+    if (request->authority == ZMQNET_AUTHORITY_TIMER) {
+        zn_mutex_lock(&driver->lock);
+        driver->core.declines_timers =
+            !zn_scheduler_takes_timers(&driver->scheduler) || zn_sigterm_is_pending();
+        zn_mutex_unlock(&driver->lock);
+    }
     int code = zn_core_execute(&driver->core, request, txn, reply, reply_bytes);
     uint64_t due_us = driver->core.call.work.first_due_us;
     if (due_us != UINT64_MAX) { /* the loop has a turn after this round, so it needs no signal */

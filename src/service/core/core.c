@@ -377,7 +377,7 @@ static struct result fire(struct zn_core *core, const struct zmqnet_request *ste
     bool is_current = zn_item_find(&call->work.store, claim->id, &item) &&
                       item.serial == claim->serial && item.state == ZN_ITEM_RUNNING;
     ZN_SOMETIMES(!is_current, "a timer is cancelled or replaced after it was claimed");
-    if (is_current && item.kind != ZN_WORK_TASK)
+    if (is_current && item.kind != ZN_WORK_TASK && !core->declines_timers)
         call->function = zn_release_find_runnable(&core->release, item.kind, item.function);
     /* The clock may have been reset. And if the step has waited for slow timers, the commands of
      * the clients go first. */

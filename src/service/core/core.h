@@ -63,6 +63,8 @@ struct zn_core {
     struct zn_notes notes;      /* may stay zero */
     unsigned char secret[16];   /* random, so that the ids of two cores differ */
 
+    bool declines_timers; /* a step FIRE gives its timer back. The owner sets it before a step */
+
     uint64_t ids_n;
     struct zn_core_call call;
     char key[ZN_WORK_KEY_MAX]; /* the idempotency key of `call` */

@@ -377,8 +377,7 @@ void zn_scheduler_turn(struct zn_scheduler *s, const struct zn_scheduler_facts *
 
 /* ---- sending steps ---- */
 
-/* Timers keep firing while a drain waits for tasks. */
-static bool takes_timers(const struct zn_scheduler *s)
+bool zn_scheduler_takes_timers(const struct zn_scheduler *s)
 {
     return s->quiet_us == 0 && !s->facts.has_sigterm;
 }
@@ -389,7 +388,7 @@ static bool is_step_due(const struct zn_scheduler *s)
         return false;
     if (s->unsent_n > 0 || wants_excuse(s))
         return true;
-    if (!is_leading(s) || !takes_timers(s))
+    if (!is_leading(s) || !zn_scheduler_takes_timers(s))
         return false;
     return s->is_dispatch_due || s->facts.time_us >= s->due_us ||
            s->facts.now_us >= s->rate_limit_end_us;
@@ -454,7 +453,7 @@ static uint64_t dispatch_flags(const struct zn_scheduler *s)
     bool has_suspect = false;
     for (const struct zn_attempt *a = s->first; a; a = a->next)
         has_suspect |= a->grant.is_suspect && a->run != RETURNED && a->interruption != TIMED_OUT;
-    uint64_t flags = takes_timers(s) ? ZN_STEP_TAKES_TIMERS : 0;
+    uint64_t flags = zn_scheduler_takes_timers(s) ? ZN_STEP_TAKES_TIMERS : 0;
     flags |= has_suspect ? 0 : ZN_STEP_TAKES_SUSPECT;
     flags |= wants_excuse(s) ? ZN_STEP_EXCUSES : 0;
     flags |= s->checked_term != s->facts.term ? ZN_STEP_CHECKS_SCHEDULES : 0;
@@ -580,7 +579,7 @@ uint64_t zn_scheduler_next_us(const struct zn_scheduler *s)
     uint64_t next_us = s->review_us;
     if (s->retry_us > facts->now_us)
         return earlier(next_us, s->retry_us);
-    if (s->sent.kind != 0 || s->firing_n > 0 || !is_leading(s) || !takes_timers(s))
+    if (s->sent.kind != 0 || s->firing_n > 0 || !is_leading(s) || !zn_scheduler_takes_timers(s))
         return next_us;
     /* While the log's time stands still, it is the clocks that must reach the due time. */
     if (s->due_us != UINT64_MAX && s->due_us > facts->clock_us)

@@ -129,6 +129,9 @@ static inline void zn_scheduler_begin_close(struct zn_scheduler *s) { s->is_clos
 bool zn_scheduler_hand_over(struct zn_scheduler *s, uint64_t now_us);
 /* Returns whether a drain is complete, or has taken so long that nobody should wait for it. */
 bool zn_scheduler_is_drained(const struct zn_scheduler *s);
+/* Timers keep firing while a drain waits for tasks. Once they stop, the owner must also make the
+ * core decline the timers that are claimed already, because the excuse waits behind them. */
+bool zn_scheduler_takes_timers(const struct zn_scheduler *s);
 /* Returns whether the death of this process would now count against a task or a timer. */
 bool zn_scheduler_needs_excuse(const struct zn_scheduler *s);
 

@@ -173,6 +173,7 @@ static void begin_turn(void)
 
 static zmqnet_result execute_step(struct zn_slice step)
 {
+    w.process.core.declines_timers = !zn_scheduler_takes_timers(&w.process.scheduler);
     return zn_sandbox_execute(&w.process, step, ZMQNET_AUTHORITY_TIMER);
 }
 
@@ -267,6 +268,20 @@ TEST_WITH(a_death_after_sigterm_counts_against_no_task, begin, end)
         assert_false(zn_scheduler_needs_excuse(&w.process.scheduler));
         kill_process();
     }
+}
+
+TEST_WITH(the_excuse_does_not_wait_for_the_timers_that_are_claimed, begin, end)
+{
+    assert_int_equal(call((struct call){.kind = SET, .number = 9}), 0);
+    assert_true(run_step()); /* the dispatch */
+    w.has_sigterm = true;
+    settle();
+    assert_false(zn_scheduler_needs_excuse(&w.process.scheduler));
+    assert_int_equal(rung_us(9), 0);
+
+    kill_process();
+    settle();
+    assert_int_equal(rung_us(9), START_US);
 }
 
 TEST_WITH(a_drain_waits_for_five_seconds_and_then_cancels, begin, end)
