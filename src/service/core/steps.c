@@ -182,13 +182,14 @@ static void add_sources(struct zn_work *work, struct sources *sources, enum zn_i
 
 /* Returns the source with the earliest item among those that have a slot, or NULL. */
 static struct source *earliest(const struct zn_release *release, const struct sources *sources,
-                               bool takes_suspect)
+                               bool takes_suspect, bool takes_timers)
 {
     struct source *best = NULL;
     for (struct source *source = sources->at; source < sources->at + sources->n; source++) {
         const struct zn_queue_entry *head = &source->head;
         if (sources->slots[zn_release_number(release, source->function)] == 0 ||
-            (head->state == ZN_ITEM_SUSPECT && !takes_suspect))
+            (head->state == ZN_ITEM_SUSPECT && !takes_suspect) ||
+            (head->kind != ZN_WORK_TASK && !takes_timers))
             continue;
         if (!best || head->due_us < best->head.due_us ||
             (head->due_us == best->head.due_us && head->serial < best->head.serial))
@@ -210,15 +211,20 @@ static void claim(struct zn_work *work, const struct source *source, struct zn_i
     zn_work_claim(work, item);
 }
 
-/* Claims one batch, the earliest item first. A suspect is a batch by itself, so that its crash does
- * not also lose the timers behind it. Returns the due time of the next item. */
+/* Claims one batch, the earliest item first. In its second half, due tasks go first, so that they
+ * do not wait for a backlog of timers. A suspect is a batch by itself, so that its crash does not
+ * also lose the timers behind it. Returns the due time of the next item. */
 static uint64_t claim_batch(struct zn_work *work, struct sources *sources, bool takes_suspect,
                             struct zn_writer *reply)
 {
     uint32_t room_n = work->release->limits.batch_max;
     size_t bytes = 0;
     for (bool is_first = true;; is_first = false) {
-        struct source *source = earliest(work->release, sources, takes_suspect);
+        bool prefers_tasks = room_n <= work->release->limits.batch_max / 2;
+        struct source *source =
+            prefers_tasks ? earliest(work->release, sources, false, false) : NULL;
+        if (!source || source->head.due_us > work->now_us)
+            source = earliest(work->release, sources, takes_suspect, true);
         if (!source)
             return UINT64_MAX;
         bool is_suspect = source->head.state == ZN_ITEM_SUSPECT;

@@ -331,6 +331,21 @@ TEST_WITH(a_task_that_always_hangs_takes_at_most_two_slots, begin, end)
     assert_int_equal(count(ZN_ITEM_STATES), SLOTS + 1);
 }
 
+/* ---- backlogs ---- */
+
+TEST_WITH(a_task_does_not_wait_for_a_backlog_of_timers, begin, end)
+{
+    for (uint32_t number = 0; number < 100; number++)
+        assert_int_equal(call((struct call){.kind = SET, .key = (char)number, .number = number}),
+                         0);
+    enqueue(1);
+    while (w.starts_n[0] == 0)
+        assert_true(run_step());
+    assert_int_equal(rung_us(3), 0);
+    settle();
+    assert_int_equal(rung_us(99), START_US);
+}
+
 /* ---- a clock that has gone back ---- */
 
 TEST_WITH(delays_start_again_after_a_reset_and_absolute_times_stay, begin, end)
