@@ -98,6 +98,12 @@ uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r)
     return zn_raft_log_bytes(&r->log, r->commit_index, r->log.last);
 }
 
+uint64_t zn_raft_committed_bytes_after(const struct zn_raft *r, uint64_t index)
+{
+    uint64_t first = zn_raft_max(index, r->log.base);
+    return first < r->commit_index ? zn_raft_log_bytes(&r->log, first, r->commit_index) : 0;
+}
+
 void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max)
 {
     r->backlog_bytes_max = bytes_max;

@@ -449,6 +449,8 @@ enum zmqnet_role zn_raft_own_role(const struct zn_raft *r);
 uint64_t zn_raft_last_term(const struct zn_raft *r);
 /* Returns the total size of the entries after the commit index. */
 uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r);
+/* Returns the total size of the committed entries after `index` that the log still holds. */
+uint64_t zn_raft_committed_bytes_after(const struct zn_raft *r, uint64_t index);
 /* At a leader, these functions return the time for a new entry, and the skew of a member's clock
  * (clock.h). Both return 0 if the value is unknown. */
 uint64_t zn_raft_time_us(const struct zn_raft *r);

@@ -58,6 +58,17 @@ void zn_room_receive(struct zn_group *group, int from, struct zn_room_report rep
 
 /* ---- at the leader ---- */
 
+/* Rule 5. An entry takes room twice, because it also raises the reserve. */
+static struct zn_room_report once_caught_up(const struct zn_group *group, int slot,
+                                            struct zn_room_report report)
+{
+    uint64_t member_id = group->roster.replicas[slot].member.id;
+    uint64_t match_index = zn_raft_member_status(group->raft, member_id).match_index;
+    uint64_t needed_bytes = 2 * zn_raft_committed_bytes_after(group->raft, match_index);
+    report.bytes -= needed_bytes < report.bytes ? needed_bytes : report.bytes;
+    return report;
+}
+
 /* A witness stores no entries. */
 static struct zn_room_report report_of_voter(const struct zn_group *group, int slot)
 {
@@ -69,7 +80,7 @@ static struct zn_room_report report_of_voter(const struct zn_group *group, int s
         return (struct zn_room_report){.bytes = UINT64_MAX};
     bool has_reported = peer->reported_us != 0;
     if (has_reported && group->actor.now_us < peer->reported_us + OUTDATED_US)
-        return peer->report;
+        return once_caught_up(group, slot, peer->report);
     struct zn_room_report presumed = peer->report;
     if (!has_reported)
         presumed = (struct zn_room_report){.bytes = zn_logstore_room_bytes(group->store)};

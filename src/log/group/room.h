@@ -6,7 +6,7 @@
  *
  *   1. A follower reports its room to the leader ahead of an acknowledgement, if the room has
  *      changed notably, and once a second in any case. So the leader knows the effect of all the
- *      entries that it has committed.
+ *      entries that the follower has acknowledged.
  *   2. The leader appends a command only if it fits into the room of a majority of the voters that
  *      are up. Otherwise the command waits for compaction. If a majority has been short of space
  *      for some seconds, the command is refused at once, so that its caller gets a definite answer.
@@ -15,6 +15,8 @@
  *   4. A new leader has no recent reports, and its backlog of commands could fill the followers'
  *      disks. Until a follower reports, the leader therefore presumes little room there, and no
  *      more than in the follower's last report or, without a report, than on its own disk.
+ *   5. The majority that commits need not be the majority that has room. So the leader subtracts
+ *      from a follower's room the committed entries that this follower has yet to store.
  *
  * The groups of a data directory share one disk. They therefore share the reports and the sum of
  * their uncommitted entries, in a struct zn_room_ledger.
