@@ -85,6 +85,7 @@ enum zmqnet_verdict {
     X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                              \
     /* Timers and tasks. A deploy may be the remedy, so these do not block a deploy. */            \
     X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                  \
+    X(WORK_PAUSED, 48, "work_paused", DEGRADED)                                                    \
     X(TASK_OVERDUE, 46, "task_overdue", DEGRADED)                                                  \
     /* These usually end by themselves. */                                                         \
     X(LAGGING, 38, "lagging", DEGRADED)                                                            \

@@ -77,7 +77,7 @@ struct zmqnet_function {
     /* If not 0, the command is periodic: `execute` gets a request whose body is `name` at this
      * interval, which is 10 ms to 10 years. A failed run does not end the schedule. */
     uint64_t interval_ms;
-    bool is_internal; /* zmqnet_txn_enter() refuses ordinary callers */
+    bool is_internal; /* zmqnet_txn_enter() refuses ordinary callers, as for a periodic command */
 
     /* ---- for a task ---- */
 

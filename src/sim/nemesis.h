@@ -24,9 +24,6 @@ void sim_nemesis_strike_now(const struct sim_step *step);
 /* Arranges a kill or a power loss of the host, which happens soon after the host has created,
  * renamed or removed `changes` more files. Works even while the nemesis is suspended. */
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
-/* Kills the calling process, and does not return, unless the nemesis is suspended. */
-void sim_nemesis_kill_caller(void);
-
 /* Pauses the host without advancing its monotonic clocks, as when a virtual machine is frozen.
  * CheckQuorum therefore fires late, and leases would be unsafe. Until CheckQuorum has fired,
  * `reachable` is the only replica that the host can reach. */

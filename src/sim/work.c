@@ -7,7 +7,6 @@
 #include "service/pool.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
-#include "sim/nemesis.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 
@@ -309,7 +308,9 @@ static int fire(struct sim_host_log *log, const struct zmqnet_request *request, 
                  timer.number, due_us - request->time_us);
     if (phase == AS_PLANNED && is_quiet() && deaths_n < sim_world.plan->deadly_timers) {
         deaths_n++;
-        sim_nemesis_kill_caller();
+        sim_world.deadly_timer.host = log->host;
+        sim_event_set(&sim_world.deadly_timer.event, sim_now_us());
+        sim_sleep(1);
     }
     put(txn, TIMER, ticket->slot, NULL, 0);
     /* A chain keeps the scheduler at work during a quiet period. */

@@ -227,6 +227,11 @@ struct sim_world {
     struct sim_machine *console; /* the operator's machine, which has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
     uint64_t harmed_until_us;    /* the same, without SIGTERM and bursts, but with recipes' kills */
+    /* A timer's command sets this event, and the nemesis then kills the process of `host`. */
+    struct {
+        struct sim_event event;
+        const struct sim_host *host;
+    } deadly_timer;
     uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
     /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
      * about a divergence is not a false alarm. */

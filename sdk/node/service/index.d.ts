@@ -315,7 +315,7 @@ export interface TaskOptions<Args, Own> {
 }
 
 /** A task throws this to choose the time of its next attempt, as for a `Retry-After` header. The
- * attempt counts as a failure. */
+ * attempt counts as a failure, but suspends the task only if the task has set `attempts`. */
 export class Retry extends Error {
     /** @param after a time, or a delay in milliseconds */
     constructor(after: Date | number, text?: string);

@@ -147,7 +147,8 @@ export class Runner {
         const what = `attempt ${order.attempt} of the task ${name} (${order.id})`;
         const text = `${this.#definition.name}: ${what} has failed:`;
         try {
-            printError(text, error);
+            // A Retry is no bug, so its stack would not help.
+            printError(text, isA(error, Retry) ? textOf(error) : error);
         } catch {
             printError(text, textOf(error));
         }

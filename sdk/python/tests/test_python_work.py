@@ -199,6 +199,8 @@ async def main():
     async with zmqnet.open_all(Workshop, timeout=60) as services:
         shop = services[Workshop]
         await shop.call(Workshop.add, [("ring", "later", "")], 3600)
+        assert [item["id"] for item in await shop.operator.work("any")] == ["timer:later"]
+        assert await shop.operator.discard(all=True) == await shop.operator.retry(all=True) == 0
         await shop.call(Workshop.add, [("patient_async", "task", "assert asyncio.get_running_loop() is loop")])
         async for notes in shop.watch(Workshop.notes):
             print(notes)
@@ -219,6 +221,21 @@ asyncio.run(main())
                 3,
                 "the log is idle",
             )
+
+
+def test_a_task_can_call_an_internal_command_with_a_key():
+    program = WORKSHOP.replace(
+        "command\n    def note", "command(internal=True)\n    def note"
+    ).replace(
+        "task.call(Workshop.note, name)",
+        "task.using(key=task.id).call(Workshop.note, name); assert task.attempt > 1",
+    )
+    with workshop() as mesh:
+        mesh.write("app", program)
+        mesh.serve("app:Workshop")
+        mesh.add(("patient", "task", ""))
+        mesh.wait_drained()
+        assert mesh.attempts() == ["task", "task"] and mesh.notes() == {"task": 1}
 
 
 def test_a_timer_that_is_due_sooner_wakes_the_scheduler():
@@ -320,7 +337,7 @@ def test_all_work_of_a_paused_service_can_be_discarded():
         mesh.add(("patient", "task", BLOCK), ("ring", "timer", ""), delay=3600)
         wait_until(mesh.attempts, 30, "the task runs")
         mesh.serve("app:Workshop", "--paused")
-        assert "--state any" in mesh.zmqnet("discard", "--all").err
+        assert "no item is in the state suspended" in mesh.zmqnet("discard", "--all").err
         assert mesh.zmqnet("retry", "--call", "typo").code == 1
         assert "no log named workshop" in mesh.zmqnet("work", "--log-name", "workshop").err
         assert mesh.zmqnet("discard", "--all", "--state", "any").out == "2 discarded\n"

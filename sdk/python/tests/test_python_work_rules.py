@@ -8,6 +8,7 @@ from typing import Annotated
 
 import pydantic
 import pytest
+from hypothesis import given, strategies as st
 
 from support import python
 
@@ -15,7 +16,7 @@ zmqnet = python.import_package()
 
 from zmqnet import Failed, Refused  # noqa: E402
 from zmqnet._native import World  # noqa: E402
-from zmqnet.service import store as stores  # noqa: E402
+from zmqnet.service import executor, store as stores  # noqa: E402
 from zmqnet.service.testing import START  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 
@@ -256,3 +257,8 @@ def test_the_chunks_of_sorted_keys_agree_with_a_sorted_list(monkeypatch):
         for bound in (bytes([n]) for n in range(201)):
             assert chunks.first_from(bound) == min((k for k in keys if k >= bound), default=None)
             assert chunks.last_below(bound) == max((k for k in keys if k < bound), default=None)
+
+
+@given(st.dictionaries(st.text(), st.none() | st.booleans() | st.integers() | st.text()))
+def test_both_encoders_spell_a_call_alike(args):
+    assert executor.spelling_of("sell", args) == executor.canonical(["sell", args]).encode()

@@ -72,6 +72,7 @@ from .watch import Watch
 
 if typing.TYPE_CHECKING:
     from .service import (
+        AsyncOperator,
         AsyncService,
         AsyncServiceWatch,
         AsyncServices,
@@ -128,6 +129,7 @@ else:
 __version__ = "0.5.0.dev0"
 
 __all__ = [
+    "AsyncOperator",
     "AsyncService",
     "AsyncServiceWatch",
     "AsyncServices",

@@ -154,6 +154,14 @@ def test_a_task_names_the_time_of_its_retry(driver):
     assert (item["state"], item["failures"]) == ("suspended", 3) and "busy" in item["error"]
 
 
+def test_short_retries_do_not_use_up_the_default_attempts(driver):
+    driver.sandbox(service(tasks={"mail": {}}))
+    driver.command(task("mail", op.retry(1, "busy")))
+    advance(driver, 200)
+    [item] = driver.ask("work")
+    assert (item["state"], item["failures"]) == ("pending", 201)
+
+
 def test_a_permanent_failure_is_not_retried(mesh, driver):
     driver.sandbox(service(tasks={"mail": {}}))
     driver.command(task("mail", op.fail_for_good("no such address")))

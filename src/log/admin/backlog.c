@@ -5,11 +5,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/wire/status_fields.h"
 
 /* A remedy names only a few functions, cut off at this length, so that its commands still fit. */
 #define NAMED_MAX 3
 #define NAME_BYTES 80
+/* An attempt that hangs may still end by itself. A person is needed once other tasks of the same
+ * function have waited this long. */
+#define BLOCKED_US (60 * ZN_SECOND)
 
 /* The items that are in one condition, and the first functions that have such items. */
 struct tally {
@@ -61,7 +65,7 @@ static void examine_failures(struct zn_findings *f, const struct zmqnet_raft_sta
                   suspended.functions);
     const char *option = log->name[0] ? " --log-name " : "";
     ZN_ADVISE(f,
-              "Read the errors with `zmqnet work%s%s`. Use `zmqnet discard` for work that is no "
+              "Read the errors with `zmqnet work%s%s`. Use `zmqnet discard ID` for work that is no "
               "longer needed. Otherwise remove the cause, and run: zmqnet retry%s%s --all",
               option, log->name, option, log->name);
 }
@@ -83,17 +87,39 @@ static void examine_waiting(struct zn_findings *f, const struct zmqnet_raft_stat
               waiting.functions, log->name[0] ? " --log-name " : "", log->name);
 }
 
+static void examine_pause(struct zn_findings *f, const char *name,
+                          const struct zmqnet_raft_status *leader)
+{
+    struct tally due = {0};
+    for (size_t i = 0; i < leader->functions_n && leader->paused; i++)
+        count(&due, &leader->functions[i], leader->functions[i].due);
+    if (due.items_n == 0)
+        return;
+    ZN_FOUND(f, WORK_PAUSED, name, true,
+             "Background jobs are paused at %s, and %" PRIu64 " %s due.", name, due.items_n,
+             due.items_n == 1 ? "is" : "are");
+    ZN_ADVISE(f,
+              "The leader was started with ZMQNET_PAUSED or the option `paused`, so this work does "
+              "not run: %s. Unless that is intended, restart each replica without that setting.",
+              due.functions);
+}
+
 static void examine_attempts(struct zn_findings *f, const char *name,
                              const struct zmqnet_raft_status *own)
 {
     struct tally overdue = {0};
-    for (size_t i = 0; i < own->functions_n; i++)
-        count(&overdue, &own->functions[i], own->functions[i].overdue);
+    bool blocks_others = false;
+    for (size_t i = 0; i < own->functions_n; i++) {
+        const struct zmqnet_function_status *function = &own->functions[i];
+        count(&overdue, function, function->overdue);
+        blocks_others |= function->overdue > 0 && function->late_us >= BLOCKED_US;
+    }
     if (overdue.items_n == 0)
         return;
-    /* The attempt may still end by itself, and the status does not say for how long it has hung. */
-    ZN_FOUND(f, TASK_OVERDUE, name, false, "%" PRIu64 " background %s at %s.", overdue.items_n,
-             overdue.items_n == 1 ? "job hangs" : "jobs hang", name);
+    ZN_FOUND(f, TASK_OVERDUE, name, blocks_others, "%" PRIu64 " %s at %s.", overdue.items_n,
+             overdue.items_n == 1 ? "attempt of a background job hangs"
+                                  : "attempts of background jobs hang",
+             name);
     ZN_ADVISE(f,
               "An attempt that is still alive after its timeout keeps one slot of its task's "
               "concurrency (%s). Restart the replica %s, and give the task's blocking calls a "
@@ -122,8 +148,10 @@ void zn_backlog_examine(struct zn_findings *f, const struct zn_survey_log *r)
     if (latest)
         examine_failures(f, latest);
     /* Only the leader runs work, so it does not matter what a follower's release can read. */
-    if (is_leader)
+    if (is_leader) {
+        examine_pause(f, r->status->name, latest);
         examine_waiting(f, latest);
+    }
     ZN_SURVEY_EACH (r, name, own)
         examine_attempts(f, name, own);
 }

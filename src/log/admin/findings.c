@@ -234,7 +234,7 @@ bool zn_findings_allow_deploy(const zmqnet_health *health)
     for (size_t i = 0; i < health->problems_n; i++) {
         enum zmqnet_problem_code code = zmqnet_health_problem(health, i)->code;
         if (code != ZMQNET_PROBLEM_WORK_FAILING && code != ZMQNET_PROBLEM_TASK_OVERDUE &&
-            row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
+            code != ZMQNET_PROBLEM_WORK_PAUSED && row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
             return false;
     }
     return true;

@@ -176,7 +176,10 @@ int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
     if (core->call.authority != ZMQNET_AUTHORITY_TIMER)
         core->call.function = function;
     bool is_ordinary = core->call.authority == ZMQNET_AUTHORITY_ORDINARY;
-    return function->is_internal && is_ordinary ? ZMQNET_CODE_INTERNAL : 0;
+    /* Only the packages have an option that opens a periodic command to clients. */
+    bool is_internal =
+        function->is_internal || (function->is_periodic && !core->release.is_of_package);
+    return is_internal && is_ordinary ? ZMQNET_CODE_INTERNAL : 0;
 }
 
 bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
@@ -361,9 +364,10 @@ static struct result end_unsuccessful_timer(struct zn_core *core, const struct z
     if (!keeps_writes)
         finish_timer(work, item);
     zn_work_note(work, ZMQNET_LEVEL_WARN, "work.refused",
-                 "%.*s has refused its timer (%.*s) with the code %d: %.*s",
+                 "%.*s has refused its timer (%.*s) with the code %d%s%.*s",
                  ZN_SLICE_SHOWN(item->function), ZN_SLICE_SHOWN(item->id), result.code,
-                 (int)result.reply.n, result.reply.n > 0 ? result.reply.at : "");
+                 result.reply.n > 0 ? ": " : "", (int)result.reply.n,
+                 result.reply.n > 0 ? result.reply.at : "");
     return reply_to_fire(core, ZN_ATTEMPT_DONE, "", (struct zn_slice){0});
 }
 

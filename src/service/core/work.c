@@ -293,7 +293,12 @@ static void fail(struct zn_work *work, struct zn_item *item,
     const struct zn_function *function = zn_release_find(work->release, item->function);
     uint64_t attempts = function ? function->attempts : ZN_WORK_ATTEMPTS;
     item->failures = earlier(item->failures + 1, FAILURES_MAX);
-    bool is_final = outcome->result == ZN_ATTEMPT_FAILED_FOR_GOOD || item->failures >= attempts;
+    /* The default stands for three days. A task that asks for short delays would use it up in
+     * minutes, for example while a provider keeps answering with a Retry-After header. */
+    bool names_retry = outcome->retry_at_us != 0 || outcome->retry_delay_us != 0;
+    bool is_exhausted =
+        item->failures >= attempts && !(names_retry && attempts == ZN_WORK_ATTEMPTS);
+    bool is_final = outcome->result == ZN_ATTEMPT_FAILED_FOR_GOOD || is_exhausted;
     if (is_final && item->kind != ZN_WORK_PERIODIC)
         suspend(work, item);
     else if (outcome->retry_at_us != 0)
@@ -343,7 +348,8 @@ void zn_work_settle(struct zn_work *work, const struct zn_item_claim *claim,
         retry_at(work, &item, ZN_ITEM_WAITING, after(work, work->release->limits.postponement_us));
         return;
     }
-    if (!work->release->is_of_package && error_json.n > 0)
+    /* A package logs the failure of a task itself, but it does not know the id of a timer. */
+    if ((!work->release->is_of_package || item.kind != ZN_WORK_TASK) && error_json.n > 0)
         note_item(work, ZMQNET_LEVEL_WARN, "work.failed", &item, "has failed", error_json);
     fail(work, &item, outcome);
 }

@@ -198,6 +198,9 @@ static bool put_paragraph(const struct zmqnet_work_item *item, void *arg)
     zn_text_escaped(out, item->id, item->id_bytes);
     if (strcmp(item->state, "suspended") == 0)
         zn_text_add(out, "  suspended since ");
+    else if (item->failures > 0)
+        zn_text_printf(out, "  %s after %ju failure%s, due at ", item->state,
+                       (uintmax_t)item->failures, zn_text_s(item->failures));
     else
         zn_text_printf(out, "  %s, due at ", item->state);
     zn_operate_put_time(item->due_us, out);
@@ -230,15 +233,17 @@ bool zn_operate_put_items(const struct zn_options *o, const struct zmqnet_operat
 
 struct total {
     const char *function; /* NULL: all */
-    uint64_t n;
+    uint64_t n, failing_n;
 };
 
 static void add_row(const struct zmqnet_function_status *counts, bool is_missing, void *arg)
 {
     struct total *total = arg;
     (void)is_missing;
-    if (!total->function || strcmp(total->function, counts->name) == 0)
-        total->n += counts->pending + counts->running + counts->suspended;
+    if (total->function && strcmp(total->function, counts->name) != 0)
+        return;
+    total->n += counts->pending + counts->running + counts->suspended;
+    total->failing_n += counts->failing;
 }
 
 int zn_operate_change(const struct zn_options *o)
@@ -253,7 +258,7 @@ int zn_operate_change(const struct zn_options *o)
     const struct zmqnet_work_selection selection = zn_operate_selection(o);
     const struct zmqnet_operator op = zn_operate_open(o);
     struct zmqnet_diag diag = {0};
-    struct total total = {o->call, 0};
+    struct total total = {.function = o->call};
     if (!selection.ids)
         zn_operate_check(o, zn_operator_backlog(&op, add_row, &total, &diag), &diag);
     if (o->call && total.n == 0)
@@ -267,10 +272,13 @@ int zn_operate_change(const struct zn_options *o)
     if (rc != 0 && n > 0)
         zn_output_warn("%s %s, before this error:", ZN_GROUPED(n), outcome);
     zn_operate_check(o, rc, &diag);
-    if (!is_retry && selection.state != ZMQNET_WORK_ANY && total.n > n && !o->quiet)
-        zn_output_warn("items that are kept because they are not %s: %s. To discard them too, add "
-                       "--state any",
-                       o->state, ZN_GROUPED(total.n - n));
+    /* No hint names --state any, because a tired operator would then delete healthy timers. */
+    if (!is_retry && selection.state == ZMQNET_WORK_SUSPENDED && total.failing_n > 0 && !o->quiet)
+        zn_output_warn("failing items that are kept, because they are still retried: %s. To "
+                       "discard them too, add --state failing",
+                       ZN_GROUPED(total.failing_n));
+    else if (!is_retry && n == 0 && total.n > 0 && !o->quiet)
+        zn_output_warn("no item is in the state %s. To see the items, run: zmqnet work", o->state);
     struct zn_text out = {0};
     if (o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'changed':%ju}\n", (uintmax_t)n);

@@ -102,7 +102,9 @@ def test_retry_and_discard_select_by_id_function_and_state():
         assert {item["id"] for item in log.wait_items("any", 2)} == {failing, "timer:later"}
 
         done = log.tool("discard", "--all")
-        assert done.out == "1 discarded\n" and "are not suspended: 1." in done.err
+        assert (done.out, done.err) == ("1 discarded\n", "")
+        done = log.tool("discard", "--all")
+        assert done.out == "0 discarded\n" and "no item is in the state suspended" in done.err
         done = log.tool("discard", "--call", "note", "--state", "any")
         assert (done.out, done.err) == ("1 discarded\n", "") and log.items() == []
 

@@ -49,6 +49,7 @@ def test_timers_and_a_periodic_command_outlive_the_leader():
             log.run(name)
         assert [item["id"] for item in log.wait_items("any", 1)] == ["periodic:tick"]
         assert log.count("rung") == 3
+        assert "403" in str(log.zmqnet("send", "--ordered", "tick"))
 
 
 def test_only_a_task_or_a_timer_may_call_an_internal_command():

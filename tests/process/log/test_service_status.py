@@ -73,6 +73,19 @@ def test_an_attempt_that_outlives_its_timeout_is_reported_at_its_machine():
         wait_until(lambda: "task_overdue" not in codes(mesh), 30, "the attempt has ended")
 
 
+def test_a_pause_is_reported_once_work_is_due():
+    with Chores(1) as mesh:
+        mesh.run("alpha", zmqnet_paused=1)
+        mesh.wait_complete()
+        wait_until(lambda: codes(mesh) == [], 30, "the service is healthy")
+        assert mesh.call("flaky").code == 0
+        mesh.reports("work_paused", "alpha", "task flaky", needs_person=True)
+        assert_allows_a_deploy(mesh, "work_paused")
+        mesh.fix()
+        mesh.run("alpha")
+        wait_until(lambda: codes(mesh) == [], 60, "the work has run")
+
+
 def test_work_for_another_release_leaves_the_service_healthy():
     with Chores(1) as mesh:
         mesh.run("alpha")

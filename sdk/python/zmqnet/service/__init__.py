@@ -50,13 +50,14 @@ from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWat
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
 from .methods import PermanentFailure, Retry, command, context, migration, periodic, query, task
 from .opening import AsyncServices, Services, open, open_all
-from .operators import Operator
+from .operators import AsyncOperator, Operator
 from .replica import Leadership
 from .reports import export, sql
 from .state import delete_removed, removed
 from .tables import Index, Range, Table, View, index, table
 
 __all__ = [
+    "AsyncOperator",
     "AsyncService",
     "AsyncServiceWatch",
     "AsyncServices",

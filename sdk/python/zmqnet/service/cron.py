@@ -18,7 +18,7 @@ class Cron:
         self._times = cronsim.CronSim
         self._expression = expression
         try:
-            self._zone = zoneinfo.ZoneInfo(timezone)
+            self._zone = zoneinfo.ZoneInfo(getattr(timezone, "key", timezone))
         except (LookupError, ValueError, OSError, TypeError):
             text = f'{timezone!r} is not a time zone. Use a name such as "Europe/Berlin"'
             raise ValueError(text) from None

@@ -57,9 +57,18 @@ QUARANTINED = (
 Reply = tuple[int, bytes]  # with its code, which is 0 for a result
 
 # How a call is spelt for its idempotency key. The packages share this form, and it is on disk.
+PLAIN_TYPES = frozenset((str, int, bool, type(None)))
 canonical = json.JSONEncoder(
     sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False
 ).encode
+
+
+def spelling_of(name: str, args: Json) -> bytes:
+    """What identifies a call under an idempotency key. The faster encoder gives the same bytes,
+    except that it sorts no nested object, and writes floats differently."""
+    if PLAIN_TYPES.issuperset(map(type, args.values())):
+        return to_json((name, dict(sorted(args.items()))))
+    return canonical([name, args]).encode()
 
 
 def capture_context() -> contextvars.Context:
@@ -235,7 +244,7 @@ class Executor:
         self._enter(name, store)
         # The core answers a repeat, even if this release would no longer accept the call.
         sent = message.get("args", {})
-        if store.is_repeat(key, canonical([name, sent]), False):
+        if store.is_repeat(key, spelling_of(name, sent), False):
             return 0, b""
 
         catalog = self._current_catalog(store)
@@ -243,7 +252,7 @@ class Executor:
         call = Call(self._classes, store, catalog, stamp)
         args = decode_args(signature, message)
         normal = signature.normal_form(args, sent)
-        if store.is_repeat(key, "" if normal is None else canonical([name, normal]), True):
+        if store.is_repeat(key, b"" if normal is None else spelling_of(name, normal), True):
             return 0, b""
         return 0, run(signature, call, args)
 

@@ -27,7 +27,7 @@ from .definition import Definition, Signature
 from .executor import ABORTED, FAILED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
 from .methods import Method, P, QueryMethod, R, S, check_key
-from .operators import Operator
+from .operators import AsyncOperator, Operator
 from .replica import Hosted, Leadership
 from .retries import PAUSE_SECONDS, is_transient, pause
 from .values import Mismatch, Scope
@@ -192,9 +192,11 @@ class Handle(typing.Generic[S]):
         A key is kept for 24 hours. It is dropped earlier if 100,000 newer keys or 64 MiB of newer
         results are stored."""
         key = self._key if key is None else check_key(key)
-        to_ms(timeout)
+        if timeout is not None:
+            to_ms(timeout)
         timeout = timeout or self._timeout
-        return type(self)(self._host, self._hosted, key, timeout, self._ready_timeout)
+        options = key, timeout, self._ready_timeout, self._authority
+        return type(self)(self._host, self._hosted, *options)
 
     if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt name
 
@@ -215,9 +217,7 @@ class Handle(typing.Generic[S]):
         """The underlying Client. Use it for backup() and status()."""
         return self._hosted.client
 
-    @property
-    def operator(self) -> Operator:
-        """Lists, retries and discards stored work, and resets the clock."""
+    def _operator(self) -> Operator:
         self._host.notice_fork()
         return Operator(self._hosted.client, self._timeout)
 
@@ -252,6 +252,11 @@ class Handle(typing.Generic[S]):
 
 class Service(Handle[S]):
     """An open service, whose calls block. See open()."""
+
+    @property
+    def operator(self) -> Operator:
+        """Lists, retries and discards stored work, and resets the clock."""
+        return self._operator()
 
     def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a command or a query, and return its result.
@@ -374,6 +379,11 @@ class Service(Handle[S]):
 
 class AsyncService(Handle[S]):
     """An open service, for asyncio. See open()."""
+
+    @property
+    def operator(self) -> AsyncOperator:
+        """The asyncio version of Service.operator."""
+        return AsyncOperator(self._operator())
 
     async def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """The asyncio version of Service.call(). A command may still run after a cancellation."""

@@ -196,7 +196,8 @@ class Retry(Exception):
 
     after  A delay, as a timedelta or in seconds. Or a datetime with a time zone.
 
-    The attempt counts towards the task's `attempts`."""
+    The attempt counts as a failure. But it suspends the task only if the task has set `attempts`.
+    """
 
     def __init__(self, after: datetime.datetime | Duration, text: str = "") -> None:
         super().__init__(text or f"it has asked for a retry after {after}")
@@ -233,10 +234,14 @@ class Task:
         self.attempt = attempt
         self._caller = caller
 
+    def using(self, *, key: str) -> Task:
+        """Returns the same attempt, whose commands carry an idempotency key, such as `id`."""
+        return Task(self.id, self.attempt, self._caller.using(key=key))
+
     def call(self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls a command or a query of the task's own service, as Service.call() does. The command
         may be internal. Another attempt makes the call again, so the command must tolerate a
-        repeat."""
+        repeat, or the call must have a key. See using()."""
         return typing.cast(R, self._caller.call(method, *args, **kwargs))
 
     async def call_async(

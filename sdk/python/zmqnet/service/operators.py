@@ -4,6 +4,7 @@ requests, which docs/reference/service-protocol.md lists."""
 
 from __future__ import annotations
 
+import asyncio
 import datetime
 import json
 import time
@@ -66,8 +67,7 @@ class Operator:
     """What an operator can do with the timers, the tasks and the clock of a service. Get it from
     `service.operator`. Over the network, the key needs the right `operate`.
 
-    The methods block, and raise the errors of Service.call(). In asyncio, call them through
-    asyncio.to_thread(). The leader logs each change.
+    The methods block, and raise the errors of Service.call(). The leader logs each change.
 
     A `state` is "failing", "suspended", "pending", "running", "future" or "any". "failing" means
     the items that are suspended, or that have failed 5 times in a row. "future" means the timers
@@ -123,3 +123,35 @@ class Operator:
 
     def _command(self, body: Json) -> Json:
         return send(self._client, body, True, self._timeout)
+
+
+class AsyncOperator:
+    """The asyncio version of Operator. A change may still be made after a cancellation."""
+
+    def __init__(self, operator: Operator) -> None:
+        self._operator = operator
+
+    async def backlog(self) -> list[dict[str, typing.Any]]:
+        """See Operator.backlog()."""
+        return await asyncio.to_thread(self._operator.backlog)
+
+    async def work(
+        self, state: State = "failing", *, call: str | None = None
+    ) -> list[dict[str, typing.Any]]:
+        """See Operator.work()."""
+        return await asyncio.to_thread(self._operator.work, state, call=call)
+
+    async def retry(self, *ids: str, call: str | None = None, all: bool = False) -> int:
+        """See Operator.retry()."""
+        return await asyncio.to_thread(self._operator.retry, *ids, call=call, all=all)
+
+    async def discard(
+        self, *ids: str, call: str | None = None, all: bool = False, state: State = "suspended"
+    ) -> int:
+        """See Operator.discard()."""
+        discard = self._operator.discard
+        return await asyncio.to_thread(discard, *ids, call=call, all=all, state=state)
+
+    async def reset_clock(self) -> datetime.timedelta:
+        """See Operator.reset_clock()."""
+        return await asyncio.to_thread(self._operator.reset_clock)
