@@ -431,10 +431,8 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
             {keys[0] for keys in receiver.keys.values()}
         ) == len(ids)
         wait_until(
-            lambda: [
-                (row["call"], row["pending"]) for row in mesh.operate({"admin": "backlog"}, "Jobs")
-            ]
-            == [("forget", len(ids))],
+            lambda: [(item["call"], item["state"]) for item in mesh.stored(log="Jobs")]
+            == [("forget", "pending")] * len(ids),
             60,
             "only the timers for the retention remain",
         )

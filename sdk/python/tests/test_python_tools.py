@@ -2,6 +2,7 @@
 """export, import, shell and rehearse of `python -m zmqnet`."""
 
 import json
+import re
 import sys
 import types
 
@@ -84,7 +85,13 @@ def load(tmp_path, lines, cls):
 @pytest.mark.quick
 def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     def records(store):
-        return {key: value for key, value in store.scan(b"", b"\xff") if key not in (b"s", b"r")}
+        """An import sets each item anew, and the items and their ledger say when that was."""
+        set_times = {b"w": rb" \d{16}(?= \d{16}\n)", b"n": rb" \d{16}"}
+        return {
+            key: re.sub(set_times.get(key[:1], b"^"), b"", value, count=1)
+            for key, value in store.scan(b"", b"\xff")
+            if key not in (b"s", b"r")
+        }
 
     old, new = club(OLD), club(NEW)
     sandbox = Sandbox(old)
