@@ -232,7 +232,7 @@ struct sim_world {
         struct sim_event event;
         const struct sim_host *host;
     } deadly_timer;
-    uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
+    uint64_t disturbed_us; /* when a process last started or stopped, or a recipe ended */
     /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
      * about a divergence is not a false alarm. */
     bool may_differ;

@@ -106,7 +106,7 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     migrating = club(NEW + MIGRATION)
     for _ in range(2):  # the migration runs only the first time
         lines = list(exchange.lines_of(copy := load(tmp_path, lines, migrating)))
-        assert deploy_on(copy, migrating).call(migrating.fees) == [-1, 10]
+        assert deploy_on(zmqnet._native.World(0, copy), migrating).call(migrating.fees) == [-1, 10]
     with pytest.raises(zmqnet.Error, match="migrated to version 2"):
         load(tmp_path, lines, new)
 
