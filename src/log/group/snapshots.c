@@ -40,6 +40,7 @@ void zn_snapshots_end_load(struct zn_group *group)
 
 /* ---- compaction ---- */
 
+/* Counts the backups and the transfers that keep a snapshot other than the latest one. */
 static size_t count_old_pins(const struct zn_group *group)
 {
     uint64_t latest_index = zn_logstore_snapshot_index(group->store);
@@ -47,6 +48,10 @@ static size_t count_old_pins(const struct zn_group *group)
     size_t old_n = 0;
     for (size_t i = zn_pins_list(&group->snapshots.pins, group->actor.now_us, indexes); i-- > 0;)
         old_n += indexes[i] != ZN_LEADERLESS_BACKUP_INDEX && indexes[i] < latest_index;
+    uint64_t sent[ZN_RAFT_PEERS_MAX];
+    zn_raft_snapshots_in_use(group->raft, sent);
+    for (size_t i = 0; i < ZN_RAFT_PEERS_MAX; i++)
+        old_n += sent[i] != 0 && sent[i] < latest_index;
     return old_n;
 }
 
