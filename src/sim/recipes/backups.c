@@ -178,6 +178,9 @@ static void start_last_log_from_backup(struct sim_host *host)
     const struct sim_path path = sim_path_of_backup(log);
     sim_deploy_remove_log(host, log, true);
     sim_deploy_copy(path.text, host->machine, path.text);
+    /* The files of all shards are now another backup. If the option stayed after this recipe, it
+     * would rightly keep this host from joining with an empty disk. */
+    host->restore &= !sim_is_sharded();
     host->logs[log].restores = true;
     sim_service_start(host);
 }

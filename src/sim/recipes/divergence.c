@@ -158,7 +158,10 @@ static void crash_before_record(struct sim_host *host)
  * rest store it, and apply it right after a restart. */
 void sim_recipe_outvote(struct sim_host *host)
 {
-    struct sim_host *opponent = sim_one_in(2) ? sim_other_log_member(host) : NULL;
+    /* Timers and tasks keep appending. If that overflows a short log, the other members need a
+     * snapshot, which they do not get during a dispute (docs/guides/divergence.md). */
+    bool may_dispute = !sim_uses_core() || sim_world.plan->log_entries == 0;
+    struct sim_host *opponent = sim_one_in(2) && may_dispute ? sim_other_log_member(host) : NULL;
     sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_wait_for_calm();
     SIM_EACH_REPLICA (other)
