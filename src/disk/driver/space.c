@@ -118,8 +118,8 @@ static bool fits_at_all(const struct zn_logstore *store, uint64_t bytes)
     const struct zn_directory *dir = store->dir;
     if (store->snapshots.latest_index == 0 && dir->wal.logs_n > 1)
         return bytes <= dir->space.budget.room_bytes;
-    /* The snapshot compacts the log, so it may use the reserve even if the slack is gone. Otherwise a
-     * follower with a full WAL could never catch up. */
+    /* The snapshot compacts the log, so it may use the reserve even if the slack is gone. Otherwise
+     * a follower with a full WAL could never catch up. */
     const struct zn_wal_usage wal = zn_wal_usage(&dir->wal);
     bool fits_in_reserve = bytes <= dir->space.budget.reserve_bytes &&
                            wal.used_bytes + wal.segment_bytes + bytes <= dir->space.available_bytes;
