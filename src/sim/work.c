@@ -422,7 +422,7 @@ static const struct zmqnet_function functions[FUNCTIONS] = {
                     .timeout_ms = SHORT_TIMEOUT_MS, .concurrency = 2},
     [LONG_TASK] = {"long", ZMQNET_FUNCTION_TASK, .run = run_long, .timeout_ms = 2 * LONG_MS_MAX,
                    .concurrency = 3, .rate = 5},
-    [TICK] = {"tick", ZMQNET_FUNCTION_COMMAND},
+    [TICK] = {.name = "tick"},
 };
 
 static int misbehave(zmqnet_task *task)

@@ -12,7 +12,9 @@ from test_install import Installed, pytestmark, run  # noqa: F401 - the skip is 
 
 from support import built
 from support import env, netns
+from support.chores import Chores
 from support.pages import Reader, blocks
+from support.wait import wait_until
 
 C_SERVICE = (
     "guides/state-machine-c.md",
@@ -224,6 +226,11 @@ def test_monitoring_names_metrics_that_exist(reader):
         _, metrics = reader.run(
             reader.with_ports('curl -su ":$(cat http.token)" localhost:8080/metrics')
         )
+    with Chores(1) as service:  # the guide's replicas run no service
+        service.run("alpha")
+        service.wait_complete()
+        wait_until(lambda: "work_due" in str(service.metrics("alpha")), 30, "a task's metrics")
+        metrics += service.web.get("alpha", "/metrics").text
     named = re.findall(r"\bzmqnet_\w+", (env.ROOT / "docs/guides/monitoring.md").read_text())
     assert set(named) <= set(re.findall(r"^\w+", metrics, re.M))
 

@@ -243,7 +243,7 @@ static int append_for_client(struct zn_proposal *proposal)
         .deadline_us = owner.actor.now_us + TIMEOUT_US,
         .leader_deadline_us = UINT64_MAX,
         .needs_serving = true,
-        .charge = {CLIENT, ZN_RAFT_CLIENT_APPEND_BYTES, {.owner = CLIENT}},
+        .charge = {CLIENT, ZN_RAFT_CLIENT_APPEND_BYTES, {.owner = CLIENT}, ZMQNET_RIGHT_SEND},
         .done = note_result,
         .kind = DIRECT,
         .is_borrowed = true,
