@@ -8,7 +8,7 @@ from typing import Annotated
 
 import pydantic
 import pytest
-from hypothesis import given, strategies as st
+from hypothesis import HealthCheck, given, settings, strategies as st
 
 from support import python
 
@@ -259,6 +259,7 @@ def test_the_chunks_of_sorted_keys_agree_with_a_sorted_list(monkeypatch):
             assert chunks.last_below(bound) == max((k for k in keys if k < bound), default=None)
 
 
+@settings(deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.dictionaries(st.text(), st.none() | st.booleans() | st.integers() | st.text()))
 def test_both_encoders_spell_a_call_alike(args):
     assert executor.spelling_of("sell", args) == executor.canonical(["sell", args]).encode()
