@@ -100,6 +100,15 @@ int zn_compact(struct zn_logdir *log, struct zn_compaction *compaction, struct z
     return rc;
 }
 
+/* A snapshot that is newer than the metadata's was renamed just before the process ended. Nothing
+ * has relied on that file, and it takes the space that is reserved for the next snapshot. But if
+ * the log has lost its snapshot, an operator may have put that file back, so it is kept. */
+static bool is_unused_snapshot(const struct zn_metadata *metadata, uint64_t index)
+{
+    bool has_lost_snapshot = metadata->snapshot_index == 0 && metadata->loss_epoch != 0;
+    return index == 0 || (index != metadata->snapshot_index && !has_lost_snapshot);
+}
+
 static bool is_left_over(const struct zn_logdir *log, const struct zn_datafile *file)
 {
     switch (file->kind) {
@@ -107,8 +116,7 @@ static bool is_left_over(const struct zn_logdir *log, const struct zn_datafile *
     case ZN_DATAFILE_MOVED:
         return file->number < log->metadata.moved_first || file->number == log->metadata.moved_end;
     case ZN_DATAFILE_SNAPSHOT:
-        /* A newer one stays until it is overtaken: somebody may have brought it back. */
-        return (file->number == 0 || file->number < log->metadata.snapshot_index) &&
+        return is_unused_snapshot(&log->metadata, file->number) &&
                zn_snapshot_is_ours(log->fd, file);
     default: return false;
     }

@@ -967,6 +967,22 @@ CASE(only_a_newer_snapshot_deletes_one)
     zn_bytes_free(&file);
 }
 
+/* A user would have seen: after a crash, the next snapshot does not fit on a small disk. */
+CASE(a_snapshot_that_never_entered_the_metadata_is_deleted)
+{
+    store_open(&s);
+    take_snapshot(6);
+    struct zn_bytes metadata = get_file(ZN_METADATA_NAME);
+    take_snapshot(7);
+    store_close(&s);
+    put_file(ZN_METADATA_NAME, metadata.data, metadata.n);
+    store_open(&s);
+    assert_int_equal(s.log.snapshot.index, 6);
+    assert_int_equal(size_of("snapshot-7"), -1);
+    store_close(&s);
+    zn_bytes_free(&metadata);
+}
+
 /* The disk would take 100 ms and more for all of it, and the log would have to wait. */
 CASE(a_large_snapshot_goes_in_steps)
 {
