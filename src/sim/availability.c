@@ -31,7 +31,9 @@ static bool was_calm_before(uint64_t time_us)
 
 static bool is_load_moderate(void)
 {
-    return sim_world.load == SIM_LOAD_NO_CALLS || !sim_plan_strains_link(sim_world.plan);
+    const struct sim_plan *plan = sim_world.plan;
+    return sim_world.load == SIM_LOAD_NO_CALLS ||
+           (!sim_plan_strains_link(plan) && !sim_plan_strains_runner(plan));
 }
 
 bool sim_availability_is_calm_since(uint64_t time_us)

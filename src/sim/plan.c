@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/parse.h"
+#include "raft/limits.h"
 #include "sim/sometimes.h"
 
 #define SPACE " \t\r\n"
@@ -70,6 +71,15 @@ bool sim_plan_strains_link(const struct sim_plan *plan)
 {
     uint64_t bytes_s = (uint64_t)plan->calls_per_s * plan->body_bytes / 14 * plan->members;
     return bytes_s > (uint64_t)plan->link_kib_s * 1024 / 2;
+}
+
+/* A run applies at most as many entries as a message contains. */
+bool sim_plan_strains_runner(const struct sim_plan *plan)
+{
+    uint32_t entries = plan->message_entries ? plan->message_entries : ZN_RAFT_MESSAGE_ENTRIES_MAX;
+    if (plan->log_entries > 0 && plan->log_entries < entries)
+        entries = plan->log_entries;
+    return (uint64_t)plan->calls_per_s * plan->runner_ms > (uint64_t)entries * 1000;
 }
 
 /* ---- writing ---- */

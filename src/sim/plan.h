@@ -353,6 +353,8 @@ static inline bool sim_plan_uses_core(const struct sim_plan *plan)
 
 /* Returns whether the load of the plan needs more than half of the leader's link. */
 bool sim_plan_strains_link(const struct sim_plan *plan);
+/* Returns whether calls arrive faster than a slow runner can apply their entries. */
+bool sim_plan_strains_runner(const struct sim_plan *plan);
 
 #define SIM_STEP_TEXT_MAX 96
 /* Formats the step, without its time, into `text`. Returns `text`. */

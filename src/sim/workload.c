@@ -93,8 +93,11 @@ static uint64_t deadline_us(const struct call *call)
         from_us = sim_max(from_us, faults->earlier_slow_callbacks_until_us);
         from_us = sim_max(from_us, host->now.loaded_us);
         timeout_us += (faults->amount[SIM_FAULT_SLOW_CALLBACKS] + host->now.cost_max_ms) * ZN_MS;
-        /* Shards share a pool, which starts further threads only as its threads become blocked. */
-        if (sim_is_sharded() && faults->amount[SIM_FAULT_SLOW_CALLBACKS] > 0)
+        /* Shards share a pool, which starts further threads only as its threads become blocked.
+         * A slow runner occupies those threads just as a slow callback does. */
+        bool is_slow = faults->amount[SIM_FAULT_SLOW_CALLBACKS] > 0 ||
+                       sim_world.plan->runner_ms * ZN_MS >= ZN_POOL_BLOCKED_US;
+        if (sim_is_sharded() && is_slow)
             timeout_us += sim_world.plan->logs / ZN_POOL_THREADS * ZN_POOL_BLOCKED_US;
     }
     return from_us + timeout_us + SLACK_US;
