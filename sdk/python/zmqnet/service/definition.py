@@ -21,7 +21,7 @@ from .methods import Code, CommandMethod, Method, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
-from .values import ALWAYS_PARSES_BYTES, Json, Mismatch, Scope, dump, from_text
+from .values import ALWAYS_PARSES_BYTES, Json, Mismatch, Plain, Scope, dump, from_text
 
 SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
 INTERVAL_OF_PACKAGE = 2**64 - 1  # as in src/service/core/release.h
@@ -66,6 +66,7 @@ class Signature:
         self._runs_constructors = any(record.cls is not dict for record in compiler.records)
         fields = (field for record in compiler.records for field in record.fields.values())
         self._has_defaults = any(field.default is not None for field in fields)
+        self._is_plain = all(type(field.codec) is Plain for field in self.args.fields.values())
 
     def bind(self, args: tuple[object, ...], kwargs: dict[str, object]) -> dict[str, object]:
         """The arguments by name. The replica supplies the defaults of those that are missing."""
@@ -116,6 +117,8 @@ class Signature:
         """The JSON that all spellings of these arguments share, or None if that is `sent`."""
         if self._has_defaults:
             return self.without_defaults(given)[0]
+        if self._is_plain and len(given) == len(sent):  # such values have only one spelling
+            return None
         text = self.args.plan.write(given, Scope())
         return None if text == to_json(sent) else from_json(text)
 
