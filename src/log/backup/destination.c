@@ -141,12 +141,16 @@ int zn_destination_make_directory(const char *path)
     char parent[PATH_MAX];
     if (snprintf(parent, sizeof parent, "%s/..", path) >= (int)sizeof parent)
         return fail(ENAMETOOLONG);
-    if (zn_fs_mkdir(AT_FDCWD, path) != 0)
-        return errno == EEXIST ? 0 : -1;
+    bool is_new = zn_fs_mkdir(AT_FDCWD, path) == 0;
+    if (!is_new && errno != EEXIST)
+        return -1;
+    /* An existing directory is synced too, because an earlier attempt may have ended after mkdir().
+     * An operator's directory may be in a parent that cannot be read or synced at all. */
     int fd = zn_fs_open(AT_FDCWD, parent, O_RDONLY | O_DIRECTORY);
-    int rc = fd < 0 ? -1 : zn_fs_fsync(fd);
+    int error = fd < 0 || zn_fs_fsync(fd) != 0 ? errno : 0;
     zn_fs_close(&fd);
-    return rc;
+    bool cannot_sync = error == EACCES || error == EINVAL || error == EROFS;
+    return error == 0 || (cannot_sync && !is_new) ? 0 : fail(error);
 }
 
 void zn_destination_inherit(struct zn_destination *to, int fd)

@@ -31,8 +31,7 @@ struct zn_destination {
     bool is_untrusted;
 };
 
-/* Creates the directory for the backups of several logs, and makes it durable. Does nothing if the
- * directory exists. */
+/* Creates a directory for backups unless it exists, and makes its name durable. */
 int zn_destination_make_directory(const char *path);
 
 /* Call one of these two functions first. Neither changes any file. Call zn_destination_close()
