@@ -32,6 +32,9 @@ static void *console_main(void *unused)
     play(sim_world.plan);
     sim_operator_finish();
     sim_nemesis_finish();
+    /* No replica can catch up while entries arrive faster than it applies them. */
+    if (sim_plan_strains_runner(sim_world.plan))
+        sim_world.load = SIM_LOAD_NO_CALLS;
 
     sim_command_wait();
     if (sim_world.subject->check_recovery)
