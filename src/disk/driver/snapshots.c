@@ -48,6 +48,7 @@ static void note_growth(struct zn_logstore *store, uint64_t bytes, uint64_t repl
 
 static int create(struct zn_logdir *files, struct zn_file_job *job)
 {
+    zn_snapshot_delete_failed(files);
     return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, files->fd, &job->fault);
 }
 

@@ -39,6 +39,9 @@ struct zn_logdir {
     /* Identifies, by the checksum of its last block, the snapshot that this process has last
      * written or validated. The scrubber does not validate the contents of that snapshot again. */
     uint64_t trusted_snapshot;
+    /* The index of a snapshot that may have its final name, although it failed to enter the
+     * metadata; or 0. */
+    uint64_t failed_snapshot;
 };
 
 #define ZN_LOGDIR_CLOSED ((struct zn_logdir){.fd = -1})

@@ -103,6 +103,18 @@ static int rename_to(const struct zn_logdir *log, const struct zn_datafile *file
     return 0;
 }
 
+/* The failed update may have reached the disk, so the metadata is written again first. After an
+ * error, the next call tries again. */
+void zn_snapshot_delete_failed(struct zn_logdir *log)
+{
+    struct zn_fault fault;
+    if (log->failed_snapshot <= log->metadata.snapshot_index || zn_logdir_sync(log, &fault) != 0)
+        return;
+    const struct zn_datafile file = zn_datafile_snapshot(log->failed_snapshot);
+    if (zn_fs_unlink(log->fd, file.name) == 0 || errno == ENOENT)
+        log->failed_snapshot = 0;
+}
+
 /* Gives the file its name, and updates the metadata to `next` with this snapshot. */
 static int commit(struct zn_logdir *log, const struct zn_datafile *file,
                   const struct zn_snapshot_header *header, struct zn_metadata next,
@@ -117,12 +129,17 @@ static int commit(struct zn_logdir *log, const struct zn_datafile *file,
     ZN_SOMETIMES(header->of.index < next.snapshot_index,
                  "a leader's snapshot overtakes the replica's own");
     /* A later snapshot of the leader may have overtaken the replica's own. */
-    if (rc != 0 || header->of.index < next.snapshot_index)
-        return rc;
-    log->trusted_snapshot = header->last_checksum;
-    next.snapshot_index = header->of.index;
-    next.snapshot_group_id = header->group_id;
-    return zn_logdir_update(log, next, fault);
+    if (rc == 0 && header->of.index >= next.snapshot_index) {
+        log->trusted_snapshot = header->last_checksum;
+        next.snapshot_index = header->of.index;
+        next.snapshot_group_id = header->group_id;
+        rc = zn_logdir_update(log, next, fault);
+    }
+    if (rc != 0) {
+        log->failed_snapshot = header->of.index;
+        zn_snapshot_delete_failed(log);
+    }
+    return rc;
 }
 
 /* ---- the replica's own ---- */
@@ -175,13 +192,12 @@ int zn_snapshot_discard(struct zn_logdir *log, struct zn_fault *fault)
 
 void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes)
 {
-    int fd;
     if (offset == 0)
-        fd = zn_io_create(log->fd, incoming.name);
-    else if (log->incoming_error == 0)
-        fd = zn_fs_open(log->fd, incoming.name, O_WRONLY | O_NOFOLLOW);
-    else
+        zn_snapshot_delete_failed(log);
+    else if (log->incoming_error != 0)
         return;
+    int fd = offset == 0 ? zn_io_create(log->fd, incoming.name)
+                         : zn_fs_open(log->fd, incoming.name, O_WRONLY | O_NOFOLLOW);
     bool syncs = (offset + bytes) / ZN_SNAPSHOT_SYNC_BYTES > offset / ZN_SNAPSHOT_SYNC_BYTES;
     log->incoming_error = 0;
     if (fd < 0 || zn_io_write(fd, chunk, bytes, offset) != 0 ||

@@ -19,6 +19,10 @@ int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
 int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
                           const struct zn_metadata *metadata, struct zn_fault *fault);
 
+/* Deletes a snapshot that has failed to enter the metadata, if there is one. Call it before writing
+ * another snapshot, because that file takes the space that is reserved for the next snapshot. */
+void zn_snapshot_delete_failed(struct zn_logdir *log);
+
 /* ---- snapshots that this replica takes ---- */
 
 enum zn_snapshot_purpose {

@@ -983,6 +983,21 @@ CASE(a_snapshot_that_never_entered_the_metadata_is_deleted)
     zn_bytes_free(&metadata);
 }
 
+CASE(a_snapshot_that_failed_is_deleted)
+{
+    store_open(&s);
+    bool failed = true;
+    for (uint64_t n = 0; failed; n++) {
+        char name[32];
+        snprintf(name, sizeof name, "snapshot-%u", (unsigned)n + 1);
+        files_fail((int)n, 1, EIO);
+        int rc = store_snapshot(&s, &(struct zn_raft_snapshot){.index = n + 1, .term = 1});
+        failed = files_end();
+        assert_int_equal(size_of(name) > 0, rc == 0);
+    }
+    store_close(&s);
+}
+
 /* The disk would take 100 ms and more for all of it, and the log would have to wait. */
 CASE(a_large_snapshot_goes_in_steps)
 {
