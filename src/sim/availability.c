@@ -36,6 +36,13 @@ static bool is_load_moderate(void)
            (!sim_plan_strains_link(plan) && !sim_plan_strains_runner(plan));
 }
 
+void sim_availability_set_load(enum sim_load load)
+{
+    if (!is_load_moderate())
+        sim_world.disturbed_us = sim_now_us();
+    sim_world.load = load;
+}
+
 bool sim_availability_is_calm_since(uint64_t time_us)
 {
     return was_calm_before(time_us) && is_load_moderate();
@@ -50,10 +57,8 @@ bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
 
 void sim_availability_await_calm(void)
 {
-    if (!is_load_moderate()) {
-        sim_world.load = SIM_LOAD_NO_CALLS;
-        sim_world.disturbed_us = sim_now_us();
-    }
+    if (!is_load_moderate())
+        sim_availability_set_load(SIM_LOAD_NO_CALLS);
     struct sim_wait wait = sim_wait_for(NULL);
     while (!was_calm_before(sim_now_us()))
         sim_keep_waiting(&wait, "processes keep restarting without a fault");

@@ -24,6 +24,8 @@
 /* Returns whether the caller's replica is ready, or for a client whether all replicas are ready.
  * Call this when a call begins. */
 bool sim_availability_is_ready(const struct sim_host_log *at);
+/* Changes the load. The end of an overload counts as a disturbance, because its backlog remains. */
+void sim_availability_set_load(enum sim_load load);
 /* Returns whether the cluster has been calm since before this time, under a moderate load. */
 bool sim_availability_is_calm_since(uint64_t time_us);
 /* Returns whether the cluster was calm for the whole call, the load was moderate, and the timeout

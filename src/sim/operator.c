@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/neighbours.h"
@@ -213,7 +214,7 @@ void sim_operator_begin(const struct sim_step *step)
     sim_world.recipe = *step;
     sim_world.recipe.target = host->number;
     sim_world.in_recipe = true;
-    sim_world.load = sim_world.plan->idle_recipes;
+    sim_availability_set_load(sim_world.plan->idle_recipes);
     sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
     recipe_thread = sim_thread_start(recipe_main, host);
 }

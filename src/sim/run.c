@@ -2,6 +2,7 @@
 #include "sim/run.h"
 
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/kernel/memory.h"
 #include "sim/nemesis.h"
@@ -34,7 +35,7 @@ static void *console_main(void *unused)
     sim_nemesis_finish();
     /* No replica can catch up while entries arrive faster than it applies them. */
     if (sim_plan_strains_runner(sim_world.plan))
-        sim_world.load = SIM_LOAD_NO_CALLS;
+        sim_availability_set_load(SIM_LOAD_NO_CALLS);
 
     sim_command_wait();
     if (sim_world.subject->check_recovery)

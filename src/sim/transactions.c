@@ -6,6 +6,7 @@
 
 #include "records/limits.h"
 #include "records/txn.h"
+#include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"
 #include "sim/model.h"
@@ -305,7 +306,7 @@ void sim_transactions_check_status(void)
 {
     if (!sim_is_transactional())
         return;
-    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     SIM_EACH_REPLICA (host) {
         struct sim_wait wait = sim_wait_for(host);
         struct sim_host_log *at = &host->logs[sim_is_sharded() ? sim_world.plan->logs : 0];

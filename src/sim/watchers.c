@@ -300,7 +300,7 @@ void sim_watchers_await_last_value(void)
 {
     if (watchers_n() == 0)
         return;
-    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_sleep(ZN_SECOND);
     /* One transaction changes only a few of the views. */
     for (int n = sim_is_transactional() ? LAST_TRANSACTIONS : 1; n > 0; n--)

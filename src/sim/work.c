@@ -693,12 +693,12 @@ void sim_work_await_all(void)
         return;
     enum sim_load load = sim_world.load;
     phase = QUIET;
-    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_availability_set_load(SIM_LOAD_NO_CALLS);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         SIM_EACH_REPLICA (host)
             if (sim_host_has_state(host))
                 await_replica(&host->logs[log]);
     sim_note(SIM_STORY, "cluster", "has no more timers or tasks");
     phase = BUSY;
-    sim_world.load = load;
+    sim_availability_set_load(load);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
@@ -264,7 +265,7 @@ enum {
 static void restore_without_old_machines(const struct sim_host *stays, bool is_of_shard)
 {
     uint64_t floors[SIM_LOGS_MAX] = {0};
-    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_availability_set_load(SIM_LOAD_NO_CALLS);
     sim_wait_for_calm();
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         floors[log] = sim_command_backup(sim_keeper_of(log, stays), log, true);
@@ -281,7 +282,7 @@ static void restore_without_old_machines(const struct sim_host *stays, bool is_o
     }
     sim_for_each_replica(sim_copy_file);
     sim_nemesis_resume();
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     restore_backups(0, floors, is_of_shard ? start_last_log_from_backup : start_from_backup);
     sim_command_wait();
 }
@@ -289,7 +290,7 @@ static void restore_without_old_machines(const struct sim_host *stays, bool is_o
 /* The restart ends all open calls, and makes the replicas read their ancestors from the disk. */
 static void restart_without_calls(void)
 {
-    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_availability_set_load(SIM_LOAD_NO_CALLS);
     sim_wait_for_calm();
     SIM_EACH_HOST (host)
         if (host->listing.listed)
@@ -345,7 +346,7 @@ static void check_old_machines(void)
 static void check_superseded(void)
 {
     check_old_machines();
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     sim_note(SIM_STORY, "OPERATOR", "leaves the old machines alone with the clients");
     SIM_EACH_REPLICA (host)
         if (!host->has_old_log)
@@ -410,7 +411,7 @@ static void check_unrelated(bool is_restored_log_stray)
     /* Any call that the old log now serves violates the history. But beside a stray log, the old
      * log is right to serve. */
     if (!is_restored_log_stray)
-        sim_world.load = SIM_LOAD_FULL;
+        sim_availability_set_load(SIM_LOAD_FULL);
     sim_sleep(3 * SIM_MISTAKE_US); /* longer than a report lasts */
     await_conflicts(is_restored_log_stray);
     check_that_newcomer_waits();
@@ -443,7 +444,7 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
         restart_without_calls();
     sim_wait_for_calm();
     if (!starts_early && !is_copy)
-        sim_world.load = SIM_LOAD_FULL;
+        sim_availability_set_load(SIM_LOAD_FULL);
     bool has_sole_voter = sim_count_role(ZMQNET_ROLE_MEMBER) == 1;
     sim_world.has_unrelated_logs = is_copy;
     start_old_machines(starts_early);
@@ -456,7 +457,7 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
     SIM_EACH_REPLICA (host)
         if (host->has_old_log)
             empty_old_machine(host);
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     sim_nemesis_resume();
     sim_for_each_replica(sim_service_start);
     sim_command_wait();

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/recipes/common.h"
 
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
@@ -193,6 +194,6 @@ void *sim_finish_recipe(void *unused)
     }
     sim_world.in_recipe = false;
     sim_world.disturbed_us = sim_now_us();
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     return unused;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/divergence.md: one replica applies an entry wrongly. */
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"
@@ -88,7 +89,7 @@ void sim_recipe_diverge(struct sim_host *host)
     struct sim_host_log *log = &host->logs[0];
     sim_wait_for_calm();
     sim_world.may_differ = true;
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     log->spoils_next = true;
     bool is_marked = wait_for_alarm(host, has_majority);
     uint64_t spoiled_index = log->state.spoiled_index;
@@ -162,7 +163,7 @@ void sim_recipe_outvote(struct sim_host *host)
      * snapshot, which they do not get during a dispute (docs/guides/divergence.md). */
     bool may_dispute = !sim_uses_core() || sim_world.plan->log_entries == 0;
     struct sim_host *opponent = sim_one_in(2) && may_dispute ? sim_other_log_member(host) : NULL;
-    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_wait_for_calm();
     SIM_EACH_REPLICA (other)
         if (other != host && other != opponent && sim_host_is_log_member(other))
@@ -198,7 +199,7 @@ void sim_recipe_outvote_compacted_leader(struct sim_host *host)
     sim_service_kill(absent);
     sim_sleep(SIM_SETTLE_US);
     sim_world.may_differ = true;
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     host->logs[0].spoils_next = true;
     wait_for_alarm(host, false);
     sim_command_backup(host, 0, true); /* for a snapshot, with which its next start begins */

@@ -6,6 +6,7 @@
 #include "mesh/loop/module.h"
 #include "raft/limits.h"
 #include "raft/raft.h"
+#include "sim/availability.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"
 #include "sim/verdict.h"
@@ -97,7 +98,7 @@ void sim_recipe_idle_failover(const struct sim_host *host)
 {
     struct sim_wait wait = sim_wait_for(NULL);
     sim_workload_end_probes();
-    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_availability_set_load(SIM_LOAD_NO_CALLS);
     for (const struct sim_host_log *at; (at = find_busy()) != NULL;) {
         wait.host = at->host;
         sim_keep_waiting(&wait, "log %u: is idle, and does not quiesce", at->number);
@@ -114,7 +115,7 @@ void sim_recipe_idle_failover(const struct sim_host *host)
         if (leads(&host->logs[log]) && count_members(log) > 1)
             SIM_FAIL(LEADERSHIP, host, "log %u: is cut off while idle, and goes on leading", log);
     check_leaders_at(sim_now_us() + failover_us);
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     sim_nemesis_suspend(); /* ends the partition */
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/members.md: the operator edits the peers file. */
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"
@@ -122,7 +123,7 @@ void sim_recipe_set_role(struct sim_host *host, enum zmqnet_role role)
 /* The replica restarts while its removal is on the way to slow disks, and no entry follows. */
 void sim_recipe_retire(struct sim_host *host)
 {
-    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_wait_for_calm();
     host->listing.role = ZMQNET_ROLE_NONE;
     sim_for_each_replica(sim_copy_file);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The operator deploys a program that gives one entry of log 0 another result. */
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"
@@ -159,7 +160,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
     bool is_upgrade = change.is_of_code && !is_accepted && may_raise_version() && sim_one_in(2);
     kill_all();
     sim_world.may_differ = true;
-    sim_world.load = change.is_forbidden ? SIM_LOAD_FULL : SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(change.is_forbidden ? SIM_LOAD_FULL : SIM_LOAD_NO_APPENDS);
     install_everywhere(change, sim_world.version_max + is_upgrade);
 
     for (unsigned starts_n = 0; starts_n < 2; starts_n++) {
@@ -291,7 +292,7 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
         how = sim_random_below(SIM_REDEPLOYS);
     sim_note(SIM_STORY, "OPERATOR", "redeploys as with amount=%d", (int)how);
     sim_nemesis_suspend();
-    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_world.needs_stop_snapshots = true;
     sim_world.omits_backups = true;
     EACH_WITH_STATE (each) {

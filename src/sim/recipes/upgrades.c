@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/upgrades.md, and the mistakes that operators make with programs. */
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"
@@ -77,7 +78,7 @@ void sim_recipe_roll_back_and_lead(struct sim_host *host)
     struct sim_host *lagging = sim_other_log_member(host);
     sim_wait_for_calm();
     sim_service_kill(lagging);
-    sim_world.load = SIM_LOAD_FULL;
+    sim_availability_set_load(SIM_LOAD_FULL);
     sim_sleep(SIM_SETTLE_US);
     sim_command_backup(host, 0, true); /* for a full snapshot */
     sim_for_each_replica(sim_service_kill);
