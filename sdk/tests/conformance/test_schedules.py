@@ -162,6 +162,15 @@ def test_short_retries_do_not_use_up_the_default_attempts(driver):
     assert (item["state"], item["failures"]) == ("pending", 201)
 
 
+def test_an_outage_after_many_short_retries_is_still_retried(driver):
+    driver.sandbox(service(tasks={"mail": {}}))
+    outage = op.when(op.attempt_number(), 150, BROKEN)
+    driver.command(task("mail", outage, op.retry(1, "busy")))
+    advance(driver, 160)
+    [item] = driver.ask("work")
+    assert item["state"] == "pending" and item["failures"] > 160
+
+
 def test_a_permanent_failure_is_not_retried(mesh, driver):
     driver.sandbox(service(tasks={"mail": {}}))
     driver.command(task("mail", op.fail_for_good("no such address")))

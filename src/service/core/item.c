@@ -94,12 +94,14 @@ static bool is_function(struct zn_slice name)
     return 0 < name.n && name.n <= ZN_FUNCTION_NAME_MAX && !memchr(name.at, '\0', name.n);
 }
 
-/* Release 0.4 did not store set_us and planned_us. Its timers count as absolute. */
-static bool parse_times(struct zn_item *item, struct zn_slice rest)
+/* Release 0.4 did not store these fields. Its timers count as absolute. */
+static bool parse_later_fields(struct zn_item *item, struct zn_slice rest)
 {
     if (rest.n > 0)
         return zn_slice_take_field(&rest, &item->set_us) &&
-               zn_slice_take_field(&rest, &item->planned_us) && rest.n == 0;
+               zn_slice_take_field(&rest, &item->planned_us) &&
+               zn_slice_take_field(&rest, &item->named_retries) &&
+               item->named_retries <= item->failures && rest.n == 0;
     bool is_retry = item->failures > 0 || item->losses > 0;
     if (item->kind == ZN_WORK_PERIODIC || (item->kind == ZN_WORK_TIMER && !is_retry))
         item->planned_us = item->due_us;
@@ -130,7 +132,7 @@ bool zn_item_parse(struct zn_item *item, struct zn_slice id, struct zn_slice val
            zn_slice_take_field(&header, &item->serial) &&
            zn_slice_take_field(&header, &item->term) &&
            zn_slice_take_field(&header, &item->failures) &&
-           zn_slice_take_field(&header, &item->losses) && parse_times(item, header);
+           zn_slice_take_field(&header, &item->losses) && parse_later_fields(item, header);
 }
 
 static void record_key(const struct zn_store *store, struct zn_store_key *key, struct zn_slice id)
@@ -185,7 +187,8 @@ void zn_item_write(const struct zn_store *store, const struct zn_item *item)
     zn_writer_add_field(out, item->failures, 4, ' ');
     zn_writer_add_field(out, item->losses, 1, ' ');
     zn_writer_add_field(out, item->set_us, 16, ' ');
-    zn_writer_add_field(out, item->planned_us, 16, '\n');
+    zn_writer_add_field(out, item->planned_us, 16, ' ');
+    zn_writer_add_field(out, item->named_retries, 4, '\n');
     zn_writer_add(out, item->error_json.n > 0 ? item->error_json : zn_slice_of(NO_ERROR));
     zn_writer_add(out, zn_slice_of("\n"));
     zn_writer_add(out, item->body);

@@ -159,7 +159,7 @@ void zn_work_add(struct zn_work *work, struct zn_item *item)
 
 void zn_work_retry(struct zn_work *work, struct zn_item *item)
 {
-    item->failures = item->losses = 0;
+    item->failures = item->named_retries = item->losses = 0;
     item->error_json = (struct zn_slice){0};
     uint64_t not_before_us = zn_item_is_absolute(item) ? item->planned_us : 0;
     move(work, item, ZN_ITEM_PENDING, later(work->now_us, not_before_us));
@@ -267,7 +267,7 @@ void zn_work_declare(struct zn_work *work, bool checks_schedules)
  * which keeps a sandbox reproducible. */
 static uint64_t backoff_us(const struct zn_work *work, const struct zn_item *item)
 {
-    uint64_t pause_us = ZN_SECOND << earlier(item->failures - 1, 32);
+    uint64_t pause_us = ZN_SECOND << earlier(item->failures - item->named_retries - 1, 32);
     pause_us = earlier(pause_us, work->release->limits.backoff_max_us);
     uint64_t mixed = (item->serial * (FAILURES_MAX + 1) + item->failures) * 0x9e3779b97f4a7c15u;
     mixed = (mixed ^ mixed >> 32) * 0xd6e8feb86659fd93u;
@@ -292,12 +292,14 @@ static void fail(struct zn_work *work, struct zn_item *item,
 {
     const struct zn_function *function = zn_release_find(work->release, item->function);
     uint64_t attempts = function ? function->attempts : ZN_WORK_ATTEMPTS;
+    bool names_retry = outcome->retry_at_us != 0 || outcome->retry_delay_us != 0;
+    uint64_t ordinary_n =
+        earlier(item->failures - item->named_retries + !names_retry, FAILURES_MAX);
     item->failures = earlier(item->failures + 1, FAILURES_MAX);
+    item->named_retries = item->failures - ordinary_n;
     /* The default stands for three days. A task that asks for short delays would use it up in
      * minutes, for example while a provider keeps answering with a Retry-After header. */
-    bool names_retry = outcome->retry_at_us != 0 || outcome->retry_delay_us != 0;
-    bool is_exhausted =
-        item->failures >= attempts && !(names_retry && attempts == ZN_WORK_ATTEMPTS);
+    bool is_exhausted = (attempts == ZN_WORK_ATTEMPTS ? ordinary_n : item->failures) >= attempts;
     bool is_final = outcome->result == ZN_ATTEMPT_FAILED_FOR_GOOD || is_exhausted;
     if (is_final && item->kind != ZN_WORK_PERIODIC)
         suspend(work, item);
