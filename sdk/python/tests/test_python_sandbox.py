@@ -21,6 +21,7 @@ import typing
 import unittest.mock
 import uuid
 import weakref
+import zoneinfo
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal, Optional
 
@@ -1671,3 +1672,21 @@ def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
     assert restart("b", "broken") == (1, 3)
     assert [restart("a", "old"), restart("a", "broken")] == [(1, 0), (1, 3)]
     assert [restart(member, "fixed") for member in "abc"] == [(1, 0), (1, 0), (2, 0)]
+
+
+def test_the_zone_of_a_cron_expression_may_be_an_object():
+    @dataclass
+    class Nightly:
+        runs: list[datetime.datetime] = field(default_factory=list)
+
+        @zmqnet.periodic("0 3 * * *", timezone=zoneinfo.ZoneInfo("Asia/Tokyo"))
+        def run(self) -> None:
+            self.runs.append(zmqnet.context().time)
+
+        @zmqnet.query
+        def last(self) -> datetime.datetime:
+            return self.runs[-1]
+
+    sandbox = Sandbox(Nightly)
+    sandbox.advance(24 * 3600)
+    assert sandbox.call(Nightly.last).astimezone(UTC).hour == 18

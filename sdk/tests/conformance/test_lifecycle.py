@@ -216,6 +216,23 @@ def test_a_full_store_refuses_to_grow(start):
     assert shop.command(add("tea")) == 1
 
 
+def test_idempotency_keys_work_in_a_full_store(start):
+    numbered = {"name": "Shop", "tables": {"stock": TABLE, "many": {**TABLE, "key": "int"}}}
+    shop = start(numbered, records_bytes_max=100_000).ready()
+    assert shop.command(add("tea"), key="early") == 1
+    low = 0
+    for step in 100, 1:
+        with pytest.raises(CallError, match="records_bytes_max"):
+            for low in range(low, 100_000, step):
+                shop.command(op.repeat(low, low + step, "i", op.set("many", op.var("i"), {"n": 1})))
+
+    assert shop.command(add("tea"), key="early") == 1, "a repeat needs no space"
+    with pytest.raises(CallError, match="nothing was changed: .*records_bytes_max"):
+        shop.command(add("rum"), key="late")
+    shop.command(op.clear("many"), key="purge")
+    assert [shop.command(add("rum"), key="late") for _ in range(2)] == [2, 2]
+
+
 # ---- closing ----
 
 

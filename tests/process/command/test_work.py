@@ -8,6 +8,7 @@ import pytest
 
 from support.errands import HOUR_MS, Errands
 from support.proc import zmqnet
+from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
 
@@ -49,6 +50,19 @@ def test_work_shows_counts_and_the_items_that_need_a_person():
             body="broken it",
         )
         assert zmqnet("work", "--data", log.dir / "alpha").out == log.tool("work").out
+
+
+def test_discard_names_the_failing_items_that_it_keeps():
+    with Errands() as log:
+        log.run()
+        log.do("task chore 1 fail 1000000 20")
+        log.wait_items("failing", 1)
+        wait_until(
+            lambda: "add --state failing" in log.tool("discard", "--all").err,
+            60,
+            "the hint appears",
+        )
+        assert len(log.items()) == 1
 
 
 def test_untrusted_text_does_not_control_the_terminal():

@@ -210,6 +210,9 @@ TEST(stored_work_is_judged_by_the_leader_and_attempts_by_each_machine)
     set_functions(BRAVO, &function, 1);
     assert_string_equal(diagnose(NULL), "task_overdue");
     assert_string_equal(zmqnet_health_problem(c.health, 0)->machine, "bravo");
+    function.late_us = 60 * ZN_SECOND;
+    assert_string_equal(diagnose(NULL), "task_overdue!");
+    function.late_us = 0;
     set_functions(ALPHA, &function, 1);
     assert_string_equal(diagnose(NULL), "work_failing task_overdue task_overdue work_waiting");
     assert_true(zn_findings_allow_deploy(c.health));
