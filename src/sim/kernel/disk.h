@@ -46,6 +46,8 @@ struct sim_inode {
     /* How many injected read errors the file has had, including errors of open() and stat(). A
      * check uses this count to decide whether the library had a reason to quarantine the file. */
     unsigned read_errors_n;
+    /* For a directory: how many such errors have hidden the fact that a name does not exist. */
+    unsigned hidden_misses_n;
     uint64_t bytes, durable_bytes;
     /* Time and offset of the last write with O_DSYNC, or 0. */
     uint64_t appended_us, appended_offset;

@@ -136,6 +136,8 @@ static bool look_up(int dir, const char *path, enum access access, struct lookup
     found->inode = sim_directory_find(found->directory, found->name);
     if (!works && access == READS && found->inode)
         found->inode->read_errors_n++;
+    else if (!works && access == READS)
+        found->directory->hidden_misses_n++;
     return works;
 }
 
