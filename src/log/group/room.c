@@ -73,7 +73,7 @@ static struct zn_room_report once_caught_up(const struct zn_group *group, int sl
 static struct zn_room_report report_of_voter(const struct zn_group *group, int slot)
 {
     if (slot == group->roster.self)
-        return own_report(group);
+        return once_caught_up(group, slot, own_report(group));
     const struct zn_peer_room *peer = peer_room(group, slot);
     bool is_witness = group->roster.replicas[slot].member.role == ZMQNET_ROLE_WITNESS;
     if (!peer || is_witness)
@@ -86,7 +86,7 @@ static struct zn_room_report report_of_voter(const struct zn_group *group, int s
         presumed = (struct zn_room_report){.bytes = zn_logstore_room_bytes(group->store)};
     if (presumed.bytes > PRESUMED_BYTES_MAX)
         presumed.bytes = PRESUMED_BYTES_MAX;
-    return presumed;
+    return once_caught_up(group, slot, presumed);
 }
 
 /* Returns the report of the voter that completes the majority with the most room. */

@@ -16,7 +16,9 @@
  *      disks. Until a follower reports, the leader therefore presumes little room there, and no
  *      more than in the follower's last report or, without a report, than on its own disk.
  *   5. The majority that commits need not be the majority that has room. So the leader subtracts
- *      from a follower's room the committed entries that this follower has yet to store.
+ *      from each voter's room the committed entries that this voter has yet to store. That includes
+ *      the leader itself, because the followers can commit while the leader's disk stalls. It also
+ *      includes a presumed room, which a silent follower would otherwise keep for ever.
  *
  * The groups of a data directory share one disk. They therefore share the reports and the sum of
  * their uncommitted entries, in a struct zn_room_ledger.
