@@ -61,18 +61,22 @@ static bool is_behind_tripwire(const struct sim_inode *inode)
 /* Returns false, with errno set, if the call fails. */
 static bool access_disk(const struct sim_inode *inode, enum access access)
 {
-    const struct sim_machine *machine = sim_this_machine();
+    struct sim_machine *machine = sim_this_machine();
     if (inode->is_reliable)
         return true;
     assert(!zn_this_thread.node && "the loop of a node never waits for a disk");
     if (access != READS && is_behind_tripwire(inode))
         (void)trips(SIM_TRIP_DIRECTORY, 0);
     uint64_t typical_us = access == SYNCS ? machine->hardware.sync_us : CALL_US;
-    if (sim_machine_has(machine, SIM_FAULT_SLOW_DISK)) {
+    bool is_slow = sim_machine_has(machine, SIM_FAULT_SLOW_DISK);
+    if (is_slow) {
         uint64_t sync_us = machine->faults.amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
         typical_us += access == SYNCS ? sync_us : sync_us / SLOW_CALLS_PER_SYNC;
     }
-    sim_sleep(sim_latency_us(typical_us));
+    uint64_t latency_us = sim_latency_us(typical_us);
+    if (is_slow && machine->faults.slow_disk_calls_until_us < sim_now_us() + latency_us)
+        machine->faults.slow_disk_calls_until_us = sim_now_us() + latency_us;
+    sim_sleep(latency_us);
     sim_hang(SIM_FAULT_HUNG_DISK);
     if (access == ALLOCATES && sim_inject(SIM_FAULT_FULL_DISK, ENOSPC))
         return false;
