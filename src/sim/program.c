@@ -410,13 +410,12 @@ static int sync_state(struct zmqnet_position *position, void *arg)
 struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
 {
     const struct sim_plan *plan = sim_world.plan;
-    log->host->now.version = log->host->version;
     /* A database may keep more than it has synced. */
     if (!plan->state_on_disk || sim_one_in(2))
         log->state = log->durable;
     return (struct zmqnet_raft_options){
         .program = log->host->now.is_other_program ? "other" : SIM_PROGRAM_NAME,
-        .version = log->host->version,
+        .version = log->host->now.version,
         .announced_version = log->host->announced_version,
         .apply = apply,
         .query = sim_program_answer,

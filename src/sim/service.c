@@ -587,6 +587,7 @@ static void start(struct sim_host *host)
         .process = sim_process_start(host->machine, service_main, host),
         .started_us = sim_now_us(),
         .stop_snapshot_ms = draw_stop_snapshot_ms(),
+        .version = host->version,
         .is_other_program = host->has_other_program,
         .logs_n = sim_world.plan->logs - host->omits_log,
     };

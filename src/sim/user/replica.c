@@ -105,8 +105,8 @@ void sim_replica_open(struct sim_host *host)
     struct sim_replica *replica = sim_replica_of(host);
     sim_replica_close(replica); /* of a process that was killed */
     sim_libc_begin_process(host);
-    host->now.version = host->version;
-    *replica = (struct sim_replica){.host = host, .release = &sim_user.releases[host->version - 1]};
+    *replica =
+        (struct sim_replica){.host = host, .release = &sim_user.releases[host->now.version - 1]};
     if (!replica->release->test.open) {
         replica->state = replica->release->log.arg;
         return;
