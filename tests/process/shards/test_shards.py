@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from support import env, kv, machine, proc
+from support.disks import flip
 from support.shards import LOG, ShardedMesh, holders, shard_of
 from support.wait import holds_for, wait_until
 
@@ -674,3 +675,12 @@ def test_the_demo_with_shards_loses_no_write():
         env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240
     )
     assert done.code == 0 and "none lost" in done.out and "foxtrot" in done.out, done
+
+
+def test_the_only_copy_of_a_shard_is_never_quarantined():
+    with ShardedMesh(count=1, listed=1, shards=4) as mesh:
+        begin(mesh)
+        mesh.kill("alpha")
+        flip(mesh.dir / "alpha/wal-1", 20)
+        assert "No other member has the log" in refusal_of(mesh, "alpha")
+        assert not list((mesh.dir / "alpha").glob("quarantine-*"))

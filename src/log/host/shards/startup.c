@@ -75,14 +75,24 @@ static int ignore_record(const struct zn_raft_record *record, void *arg)
     return 0;
 }
 
+/* Returns whether the peers file places every shard on some other replica. If each shard has only
+ * one copy, that is true only for a replica that keeps no shard. */
+static bool is_kept_elsewhere(const struct zn_shards *shards)
+{
+    char first[ZN_NAME_MAX + 1];
+    zn_shard_name_write(first, shards->log->options.name, 0, shards->log->groups_n);
+    int copies_n = zn_placement_of(shards->roster.file, first).n;
+    const struct zn_bitmap own = zn_placement_shards_at(
+        shards->roster.file, shards->log->options.name, zn_roster_self(&shards->roster)->name);
+    return copies_n > (zn_bitmap_is_empty(&own) ? 0 : 1);
+}
+
 /* This store is the first to open the WAL of all shards. So it decides for them whether a corrupt
  * segment may be quarantined. */
 int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct zn_logstores *others,
                          struct zmqnet_diag *diag)
 {
-    char first[ZN_NAME_MAX + 1];
-    zn_shard_name_write(first, shards->log->options.name, 0, shards->log->groups_n);
-    bool has_other_members = zn_placement_of(shards->roster.file, first).n > 1;
+    bool has_other_members = is_kept_elsewhere(shards);
     struct zn_claim claim = zn_actor_claim(&shards->actor, has_other_members);
     claim.keeps_log = false; /* only the shards have records, and can release a quarantine */
     struct zn_fault fault;
