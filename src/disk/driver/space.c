@@ -112,11 +112,14 @@ bool zn_space_reserve_own(struct zn_logstore *store)
     return true;
 }
 
-/* The first snapshot of a log in a shared directory must not take the room of the other logs. */
+/* The first snapshot of a log in a shared directory must not take the room of the other logs. It
+ * may take the part of the reserve that stands for the log's own records, because it replaces them.
+ */
 static bool fits_at_all(const struct zn_logstore *store, uint64_t bytes)
 {
     const struct zn_directory *dir = store->dir;
-    if (store->snapshots.latest_index == 0 && dir->wal.logs_n > 1)
+    bool is_first = store->snapshots.latest_index == 0 && dir->wal.logs_n > 1;
+    if (is_first && bytes > store->space.uncovered_bytes)
         return bytes <= dir->space.budget.room_bytes;
     /* The snapshot compacts the log, so it may use the reserve even if the slack is gone. Otherwise
      * a follower with a full WAL could never catch up. */
