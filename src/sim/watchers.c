@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "log/calls/limits.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/model.h"
@@ -80,6 +81,21 @@ static void check_deadline(const struct watcher *watcher)
                  watcher->timeout_ms);
 }
 
+/* Reruns get only a share of the callbacks' time (rule 3 of log/calls/watches.h). So a watch may
+ * wait for that multiple of the slow reruns of this host's watches. */
+static uint64_t pacing_us(const struct watcher *watcher)
+{
+    uint64_t longest_us = 0;
+    SIM_EACH_REPLICA (replica) {
+        const struct sim_faults *faults = &replica->machine->faults;
+        uint64_t wait_us = faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS * ZN_RERUN_SHARE *
+                           (watchers_n() / sim_world.plan->logs);
+        if (faults->until_us[SIM_FAULT_SLOW_CALLBACKS] > watcher->outdated_us)
+            longest_us = sim_max(longest_us, wait_us);
+    }
+    return longest_us;
+}
+
 static void check_unchanged(const struct watcher *watcher)
 {
     const struct sim_host_log *at = watcher->at;
@@ -94,7 +110,8 @@ static void check_unchanged(const struct watcher *watcher)
      * of a slow replica. */
     if (watcher->body->view && !sim_availability_is_due(watcher->outdated_us, MISSED_US / ZN_MS))
         return;
-    if (sim_now_us() > awake_since_us(watcher, watcher->outdated_us) + MISSED_US)
+    if (sim_now_us() >
+        awake_since_us(watcher, watcher->outdated_us) + MISSED_US + pacing_us(watcher))
         SIM_FAIL(WATCH, at->host, "log %u: is told \"unchanged\" %llu ms after a change",
                  at->number, (sim_now_us() - watcher->outdated_us) / ZN_MS);
 }
