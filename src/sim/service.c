@@ -168,9 +168,11 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
         note_stop(log, event);
     bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
+    /* A segment that a replay still needs stops the log, whether it is corrupt or unreadable. */
+    bool is_damage = event->kind == ZMQNET_RAFT_EVENT_CORRUPTION ||
+                     strstr(event->text, "have not been applied yet");
     if (needs_restart && !host->now.terminate)
-        give_up(host, event->kind == ZMQNET_RAFT_EVENT_CORRUPTION ? ZMQNET_EPROTO : ZMQNET_ECLOSED,
-                event->text);
+        give_up(host, is_damage ? ZMQNET_EPROTO : ZMQNET_ECLOSED, event->text);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
