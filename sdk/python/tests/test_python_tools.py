@@ -86,7 +86,7 @@ def load(tmp_path, lines, cls):
 def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
     def records(store):
         """An import sets each item anew, for its absolute time. The records say when and how."""
-        set_times = {b"w": rb" \d{16} \d{16}(?=\n)", b"n": rb" \d{16}"}
+        set_times = {b"w": rb" \d{16} \d{16}(?= \d{4}\n)", b"n": rb" \d{16}"}
         return {
             key: re.sub(set_times.get(key[:1], b"^"), b"", value, count=1)
             for key, value in store.scan(b"", b"\xff")
