@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 
 import pytest
 
@@ -446,7 +447,8 @@ def on_leadership(term):
         time.sleep(0.01)
 
 async def append(words):
-    await asyncio.gather(*map(replica.append_async, words), return_exceptions=True)
+    appends = (replica.append_async(word, timeout=1) for word in words)
+    await asyncio.gather(*appends, return_exceptions=True)
 
 name = sys.argv[1]
 with zmqnet.Replica("peers.json", name, state=Words(), data_dir=name, on_leadership=on_leadership) as replica:
@@ -491,6 +493,7 @@ def test_a_backup_does_not_mix_a_new_state_with_overwritten_entries():
         )
         backup.signal(signal.SIGSTOP)
         log.procs[deposed].pause()
+        appends_expire = time.monotonic() + 1
 
         for name in others:
             log.kill(name)
@@ -503,6 +506,8 @@ def test_a_backup_does_not_mix_a_new_state_with_overwritten_entries():
         for name in others:
             log.kill(name)
         start(*others)
+        # Otherwise the replica would retry them at the new leader, and they would rightly commit.
+        wait_until(lambda: time.monotonic() > appends_expire, 30, "the appends have expired")
         log.procs[deposed].signal(signal.SIGCONT)
         wait_until(lambda: status(deposed)["snapshot_index"] > 0, 30, "the snapshot arrives")
         for name in others:
