@@ -81,8 +81,9 @@ static void check_deadline(const struct watcher *watcher)
                  watcher->timeout_ms);
 }
 
-/* Reruns get only a share of the callbacks' time (rule 3 of log/calls/watches.h). So a watch may
- * wait for that multiple of the slow reruns of this host's watches. */
+/* Reruns get only a share of the callbacks' time (rule 3 of log/calls/watches.h). Each slow
+ * rerun therefore delays the next rerun by ZN_RERUN_SHARE times its own duration. A watch may wait
+ * for one such delay for each watcher that this host has in the log. */
 static uint64_t pacing_us(const struct watcher *watcher)
 {
     uint64_t longest_us = 0;

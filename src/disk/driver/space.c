@@ -112,9 +112,9 @@ bool zn_space_reserve_own(struct zn_logstore *store)
     return true;
 }
 
-/* The first snapshot of a log in a shared directory must not take the room of the other logs. It
- * may take the part of the reserve that stands for the log's own records, because it replaces them.
- */
+/* The first snapshot of a log in a shared directory must not take the room of the other logs. A
+ * first snapshot that is no larger than the log's own records may use the reserve, because the
+ * snapshot frees those records. */
 static bool fits_at_all(const struct zn_logstore *store, uint64_t bytes)
 {
     const struct zn_directory *dir = store->dir;

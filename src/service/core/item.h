@@ -56,7 +56,7 @@ struct zn_item {
     uint64_t serial;   /* orders equal due times, and tells a timer from its replacement */
     uint64_t term;     /* in which its last attempt has started */
     uint64_t failures; /* since it was added, or since an operator has retried it */
-    /* Those of the failures after which the task has named the time of its retry. */
+    /* How many of `failures` came with a retry time that the task chose itself. */
     uint64_t named_retries;
     uint64_t losses; /* attempts in a row during which the leader's process has died */
     /* When due_us was chosen. It is 0 in a record of release 0.4. */

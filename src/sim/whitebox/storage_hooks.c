@@ -250,7 +250,8 @@ int __wrap_zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn
     struct sim_inode *directory = sim_fs_inode(dir->fd);
     const struct sim_inode *file = sim_directory_find(directory, name);
     /* While every open() fails, a segment that was never created looks like an unreadable one. */
-    if (file || directory->hidden_misses_n < ZN_UNREADABLE_TRIES)
+    bool was_never_created = !file && dir->manifest.last_segment == 0;
+    if (!was_never_created || directory->hidden_misses_n < ZN_UNREADABLE_TRIES)
         check_cause(file, name, &wal_in(directory)->gives_up_file);
     return __real_zn_quarantine_wal(dir, name, fault);
 }
