@@ -30,12 +30,15 @@ extern "C" {
  *
  * In such a service, these codes of `execute` have a meaning:
  * INTERNAL    an ordinary caller has called an internal command
+ * RESULT_GONE the call with this idempotency key was applied before the function's `since`, so its
+ *             stored result would be misread
  * KEY_REUSED  the call's idempotency key belongs to another call
  * NOT_YET     only another release can run the call. A timer or a task then waits, without counting
  *             a failure, and the outcome is not stored under an idempotency key
  * FAILED      the call has failed. Like a negative value, this code and the higher ones do not
  *             count as refusals: a timer is retried, and the outcome is not stored under a key */
 #define ZMQNET_CODE_INTERNAL 403
+#define ZMQNET_CODE_RESULT_GONE 410
 #define ZMQNET_CODE_KEY_REUSED 422
 #define ZMQNET_CODE_NOT_YET 501
 #define ZMQNET_CODE_FAILED 65532
@@ -88,6 +91,26 @@ struct zmqnet_function {
     uint32_t timeout_ms;  /* of each attempt, at most a day; 0 selects a minute */
     uint32_t concurrency; /* the attempts that run at a time, at most 1000; 0 selects 10 */
     double rate;          /* the attempts that may start per second; 0: no limit */
+
+    /* ---- for any function ---- */
+
+    /* The number of the migration with which the meaning of the function's body or reply last
+     * changed, or 0. That migration must convert the function's stored timers or tasks
+     * (zmqnet_migrate_work()), and older calls are refused (zmqnet_txn_enter_versioned()). */
+    uint32_t since;
+};
+
+/* Converts the records from the previous version of the data to the next. The data starts at version
+ * 1, and a release runs only on data that has the version of its last migration. Never grows. */
+struct zmqnet_migration {
+    uint32_t version; /* that it converts to; at least 2 */
+    /* Runs at the leader, in a thread of the library, on a private copy of the records. It may run
+     * again if the attempt fails, so it must have no other effects. `arg` is the log's. It may use
+     * the functions of zmqnet_txn.h except zmqnet_txn_rollback(), and may set timers and enqueue
+     * tasks. It fails if it reads and writes no record for two minutes. When the attempt is
+     * cancelled, writes fail and scans end. Returns 0, or any other value for a failure, which it
+     * may explain in diag->text. */
+    int (*run)(zmqnet_txn *txn, struct zmqnet_diag *diag, void *arg);
 };
 
 /* Never grows. */
@@ -95,6 +118,14 @@ struct zmqnet_core_options {
     const struct zmqnet_function *functions; /* copied; may be NULL if functions_n is 0 */
     size_t functions_n;                      /* at most ZMQNET_FUNCTIONS_MAX */
     bool paused; /* this replica runs no timers and no tasks. ZMQNET_PAUSED=1 also sets it */
+
+    /* In ascending order of their versions, without gaps; copied. May be NULL if migrations_n is 0. */
+    const struct zmqnet_migration *migrations;
+    size_t migrations_n;
+    /* Names this build of the program, as in "1.4.2", in at most 255 bytes of UTF-8; copied. After a
+     * failed migration, a release with another name need not wait for the back-off. May be NULL. */
+    const char *release;
+    bool skips_upgrade_backup; /* do not back up the old data before a migration is published */
 };
 
 /* ---- opening a service ---------------------------------------------------------------------- */
@@ -161,6 +192,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
  * diag       on failure, receives the problem and its remedy. May be NULL.
  * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_start(), or:
  * ZMQNET_ECLOSED  a fatal event has stopped the log
+ * ZMQNET_ECONFIG  the release cannot run on the data, or its migration has failed, and this replica
+ *                 is the only voter
  * ZMQNET_ECLASH   another replica runs under the same name
  * ZMQNET_ESTATE   another thread of the process is in this function
  * ZMQNET_ESYSTEM  the process has no free descriptors
@@ -229,8 +262,45 @@ ZMQNET_API ZMQNET_CHECKED bool zmqnet_txn_is_repeat(zmqnet_txn *txn,
 
 /* Say which declared command or query the call is, so that the call is counted under that name.
  * `query` may call this function too. An undeclared name is ignored.
- * Returns 0, or ZMQNET_CODE_INTERNAL, which the callback must then return. */
+ * Call it before zmqnet_txn_is_repeat().
+ * Returns 0, or a code that the callback must then return: ZMQNET_CODE_INTERNAL, or
+ * ZMQNET_CODE_NOT_YET if the function has a `since`. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter(zmqnet_txn *txn, const char *name);
+
+/* Like zmqnet_txn_enter(), for a call whose body says which release has written it. The call is
+ * refused with ZMQNET_CODE_NOT_YET if the caller and this release mean different things by it. The
+ * command of a timer is never refused, because the migrations have converted its body.
+ * version    the data version of the caller's release, or 0 if the call does not say.
+ * since      the function's `since` in the caller's release, or 0. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const char *name,
+                                                         uint32_t version, uint32_t since);
+
+/* ---- the service core: in a migration ------------------------------------------------------- */
+
+/* A stored timer or task. Never grows. */
+struct zmqnet_stored_work {
+    const char *id; /* read only; not followed by a NUL */
+    size_t id_bytes;
+    /* The converter may change these. What they then point to must stay valid until the converter is
+     * called again, or until zmqnet_migrate_work() returns. */
+    const char *function;
+    const void *body;
+    size_t body_bytes;
+};
+
+/* Returns true to keep the timer or task, and false to discard it. */
+typedef bool zmqnet_work_converter(struct zmqnet_stored_work *work, void *arg);
+
+/* Call convert(work, arg) for each stored timer and task of a function. Due times and ids stay as
+ * they are. The attempt fails if work remains for a function that the release lacks, or for a
+ * function whose `since` was reached without a call of this function.
+ * txn        the transaction of a migration.
+ * function   the name under which the work is stored. The release need not declare it.
+ * Returns 0, ZMQNET_ESTATE outside of a migration, or an error as for zmqnet_task_enqueue(). An
+ * error fails the attempt.
+ * Only the thread of the migration. Blocks only in `convert`. */
+ZMQNET_API int zmqnet_migrate_work(zmqnet_txn *txn, const char *function,
+                                   zmqnet_work_converter *convert, void *arg);
 
 /* ---- the service core: in a task ------------------------------------------------------------ */
 
@@ -340,6 +410,8 @@ typedef struct zmqnet_backup {
     uint64_t index;      /* the last entry that the backup contains */
     /* A read-only transaction, which one thread at a time may use until the backup is closed. */
     zmqnet_txn *txn;
+    /* For a service in C: the number of the last migration that has run on the records, or 1. */
+    uint32_t data_version;
 } zmqnet_backup;
 
 /* Verify a service's backup, and load its records. No replica is involved, and no callback runs.

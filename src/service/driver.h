@@ -12,7 +12,8 @@
 #ifndef ZN_SERVICE_DRIVER_H
 #define ZN_SERVICE_DRIVER_H
 
-#include "service/core/core.h"
+#include "log/actor/runner.h"
+#include "service/core/rollout.h"
 #include "service/core/scheduler.h"
 
 struct zn_service_driver;
@@ -21,8 +22,8 @@ struct zn_service_driver;
 int zn_service_driver_open(struct zn_service_driver **driver,
                            const struct zmqnet_function *functions, size_t functions_n,
                            struct zmqnet_diag *diag);
-/* Before attaching, a package sets `is_of_package` and `next_time` in the release, and the
- * simulator lowers its limits. */
+/* Before attaching, the owner calls zn_release_describe(). A package also sets `is_of_package` and
+ * `next_time` in the release, and the simulator lowers its limits. */
 struct zn_release *zn_service_driver_release(struct zn_service_driver *driver);
 
 struct zn_service_owner {
@@ -31,6 +32,15 @@ struct zn_service_owner {
     void (*wake)(void *arg);
     void *arg;
     bool is_paused; /* zn_service_driver_start_work() then does nothing */
+    /* Called once in the loop, when the rollout's report becomes fatal. It must not block. May be
+     * NULL. */
+    void (*fail)(const char *why, void *arg);
+    /* If set, each job of the rollout that calls the release's callbacks is handed to this runner.
+     * Otherwise the callbacks run in a thread of the driver. */
+    struct zn_runner_hook runner;
+    /* The driver of any service that has already been attached on the same node, or NULL. The
+     * services that are linked in this way migrate together (rule 7 of core/rollout.h). */
+    struct zn_service_driver *sibling;
 };
 
 /* Makes the core run the log's `execute` and `query`. Call it before the node runs. Returns 0, or
@@ -39,6 +49,9 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
                              struct zn_service_owner owner, struct zmqnet_diag *diag);
 /* No timer and no task runs at this replica until the program is ready for them. Idempotent. */
 void zn_service_driver_start_work(struct zn_service_driver *driver);
+
+/* Describes the rollout of the release, as of the loop's last turn. */
+void zn_service_driver_report(struct zn_service_driver *driver, struct zn_rollout_report *report);
 
 /* Takes the next order for the tasks. With `waits`, the function blocks until there is an order.
  * Returns false if there is none, which a waiting call does only after the driver is detached. */
@@ -54,7 +67,9 @@ void zn_service_driver_begin_stop(struct zn_service_driver *driver);
 bool zn_service_driver_await_stop(struct zn_service_driver *driver, bool waits);
 /* Afterwards the functions above no longer use the node. `wake` may run until the log is closed.
  * The owner must cancel the attempts that are still running. The scheduler appends no more steps,
- * so without a drain those attempts count as lost, as if the process had died. Idempotent. */
+ * so without a drain those attempts count as lost, as if the process had died. A job of the
+ * rollout is cancelled: its writes fail, and its scans end. The function waits until that job's
+ * callback has returned, so the caller must not hold anything that the callback needs. Idempotent. */
 void zn_service_driver_detach(struct zn_service_driver *driver);
 /* Call it after the log is closed, when no thread uses the driver. Sets *driver to NULL. */
 void zn_service_driver_close(struct zn_service_driver **driver);

@@ -100,6 +100,11 @@ struct zn_store zn_core_store(struct zn_core *core, zmqnet_txn *txn);
 bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
                        bool is_final);
 
+/* In a migration, a record that has been replaced or deleted stays in memory until the callback
+ * returns, because the callback may still point into it. This function frees those records. A
+ * package calls it regularly, at a time when it has no such pointer, not even as a scan's cursor. */
+void zn_core_release_replaced(zmqnet_txn *txn);
+
 /* Answers a request of requests.h. Returns 0, the code of a refusal, or ZMQNET_ENOMEM. *reply is
  * valid until the next request. */
 int zn_core_request(zmqnet_txn *txn, struct zn_slice request, struct zn_slice *reply);

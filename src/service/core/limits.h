@@ -37,6 +37,22 @@
 /* The texts of errors may grow the store this far beyond its size limit. */
 #define ZN_CORE_RESERVE_BYTES (256u << 10)
 
+/* ---- rollouts ---- */
+
+#define ZN_DATA_VERSION_MAX 1000000000
+#define ZN_RELEASE_ID_MAX 255
+#define ZN_RELEASE_INDEXES_MAX 128
+#define ZN_INDEXES_MAX (2 * ZN_RELEASE_INDEXES_MAX) /* of all announced releases together */
+#define ZN_ROLLOUT_TEXT_BYTES 768                   /* of the reason for a failure or a refusal */
+/* The releases whose failed migrations are remembered. */
+#define ZN_FAILED_RELEASES_MAX 8
+#define ZN_LOSSES_OF_BACKOFF 2
+/* An attempt that keeps making progress may take this long for each record of the store and each
+ * pending migration, in addition to twice the time for which it may stall. */
+#define ZN_MIGRATION_RECORD_US (10 * ZN_MS)
+/* While the migrations run, the clone may grow to this multiple of the size limit. */
+#define ZN_MIGRATION_GROWTH_FACTOR 3
+
 /* ---- transactions ---- */
 
 /* The time for the command of one timer. It is half of the default timeout of the calls that wait
@@ -53,6 +69,9 @@ struct zn_core_limits {
     uint64_t key_age_us;      /* for how long an idempotency key is kept */
     uint32_t keys_max;
     uint64_t keys_bytes_max; /* of the outcomes of all idempotency keys */
+    /* The first pause after a failed migration. It doubles up to backoff_max_us. */
+    uint64_t migration_backoff_us;
+    uint64_t migration_stall_us; /* for how long an attempt may touch no record */
 };
 
 #define ZN_CORE_LIMITS                                                                             \
@@ -64,6 +83,8 @@ struct zn_core_limits {
         .key_age_us = 24 * ZN_HOUR,                                                                \
         .keys_max = 100000,                                                                        \
         .keys_bytes_max = 64u << 20,                                                               \
+        .migration_backoff_us = ZN_MINUTE,                                                         \
+        .migration_stall_us = 2 * ZN_MINUTE,                                                       \
     })
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "records/records.h"
 #include "service/core/core.h"
+#include "service/core/rollout.h"
 #include "service/core/scheduler.h"
 
 /* The records and the clock, which all releases of a service share. It must not move in memory. */
@@ -43,6 +44,12 @@ struct zn_sandbox_release {
 /* Returns 0 or ZMQNET_ENOMEM. The release may be closed in either case, which closes its core. */
 int zn_sandbox_join(struct zn_sandbox_release *release, struct zn_sandbox *sandbox);
 void zn_sandbox_leave(struct zn_sandbox_release *release);
+
+/* Rolls the release out as the only replica would at its start: compares its schema, builds its
+ * indexes, and runs its migrations. It writes no backup, and a failed migration has no back-off. The
+ * callbacks run in the calling thread. The release executes if and only if report->standing is
+ * ZN_STANDING_EXECUTING. Otherwise the previous release can be used as before. */
+void zn_sandbox_deploy(struct zn_sandbox_release *release, struct zn_rollout_report *report);
 
 /* Each returns the result that a client would get, which is valid until the next call. The status
  * is ZMQNET_EDEADLK during another call, and ZMQNET_ENOMEM if the records cannot be used again. */
