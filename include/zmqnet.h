@@ -1290,6 +1290,27 @@ struct zmqnet_raft_status {
      * idle functions are left out first, and the rows that show a problem last. */
     const struct zmqnet_function_status *functions;
     size_t functions_n;
+
+    /* How the release at this replica stands to the data, or "" without the service core:
+     * "executing"  the release runs calls
+     * "starting"   the replica has not caught up, or the release is not accepted yet
+     * "indexing"   the release is waiting for a new index
+     * "waiting"    the release needs a migration, which has not started at this replica
+     * "migrating"  this replica is migrating the data, and writes wait meanwhile
+     * "failed"     the release's migration has failed, and will be tried again later
+     * "outdated"   the data has a later version than the release
+     * "refused"    the release does not fit the data
+     * "stateless"  the replica keeps no records, so its release does not matter */
+    const char *standing;
+    const char *standing_reason; /* why the release does not execute and what to do, or "" */
+    uint32_t data_version;       /* the last migration that has run, or 1; 0 if it is unknown */
+    uint32_t release_version;    /* the version of the data on which the release runs */
+    /* The next three fields are "" or 0 unless this replica is migrating. The phases are
+     * "migrating", "validating", "indexing", "backing_up" and "publishing". */
+    const char *migration_phase;
+    uint32_t migration;      /* the number of the migration that is running, or that ran last */
+    uint64_t migration_rows; /* the records that this migration, or a later phase, has handled */
+    uint64_t migration_retry_us; /* after a failure: about how long until the next attempt */
 };
 
 /* Get the i-th member from the status of a log.

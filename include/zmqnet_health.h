@@ -50,6 +50,8 @@ enum zmqnet_verdict {
     X(LATEST_DATA_MISSING, 6, "latest_data_missing", UNAVAILABLE)                                  \
     X(NO_LEADER, 7, "no_leader", UNAVAILABLE)                                                      \
     X(NO_SPACE, 8, "no_space", UNAVAILABLE)                                                        \
+    X(MIGRATING, 49, "migrating", UNAVAILABLE)                                                     \
+    X(NO_RELEASE, 50, "no_release", UNAVAILABLE)                                                   \
     X(NOT_SERVING, 9, "not_serving", UNAVAILABLE)                                                  \
     X(SHARDS_UNAVAILABLE, 10, "shards_unavailable", UNAVAILABLE)                                   \
     /* The data is at risk. */                                                                     \
@@ -83,7 +85,9 @@ enum zmqnet_verdict {
     X(KEYS_DIFFER, 35, "keys_differ", DEGRADED)                                                    \
     X(MACHINES_DIFFER, 36, "machines_differ", DEGRADED)                                            \
     X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                              \
-    /* Timers and tasks. A deploy may be the remedy, so these do not block a deploy. */            \
+    /* Releases, timers and tasks. A deploy may be the remedy, so these do not block a deploy. */  \
+    X(MIGRATION_FAILED, 51, "migration_failed", DEGRADED)                                          \
+    X(RELEASE_REFUSED, 52, "release_refused", DEGRADED)                                            \
     X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                  \
     X(WORK_PAUSED, 48, "work_paused", DEGRADED)                                                    \
     X(TASK_OVERDUE, 46, "task_overdue", DEGRADED)                                                  \

@@ -418,6 +418,25 @@ export interface LogStatus {
     paused: boolean;
     /** The service's commands, queries and tasks, and its stored work. */
     functions: FunctionStatus[];
+    /** How the service's release at this replica stands to the data: "executing", "starting",
+     * "indexing", "waiting", "migrating", "failed", "outdated", "refused" or "stateless". It is
+     * "" for a log that does not use the service core. */
+    standing: string;
+    /** Why the release does not execute and what to do, or "". */
+    standingReason: string;
+    /** The version of a service's data at this replica, or 0 if it is unknown. */
+    dataVersion: number;
+    /** The version of the data on which the release at this replica runs. */
+    releaseVersion: number;
+    /** While this replica migrates: "migrating", "validating", "indexing", "backing_up" or
+     * "publishing". Otherwise "". */
+    migrationPhase: string;
+    /** The number of the migration that this replica is running, or 0. */
+    migration: number;
+    /** The records that the running migration has handled in its present phase. */
+    migrationRows: number;
+    /** The time until a failed migration is tried again. */
+    migrationRetryUs: number;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;

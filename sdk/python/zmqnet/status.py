@@ -273,6 +273,25 @@ class LogStatus:
     """This replica of the service runs no timers and no tasks."""
     functions: list[FunctionStatus]
     """The service's commands, queries and tasks, and its stored work."""
+    standing: str
+    """How the service's release at this replica stands to the data: "executing", "starting",
+    "indexing", "waiting", "migrating", "failed", "outdated", "refused" or "stateless". It is
+    "" for a log that does not use the service core."""
+    standing_reason: str
+    """Why the release does not execute and what to do, or ""."""
+    data_version: int
+    """The version of a service's data at this replica, or 0 if it is unknown."""
+    release_version: int
+    """The version of the data on which the release at this replica runs."""
+    migration_phase: str
+    """While this replica migrates: "migrating", "validating", "indexing", "backing_up" or
+    "publishing". Otherwise ""."""
+    migration: int
+    """The number of the migration that this replica is running, or 0."""
+    migration_rows: int
+    """The records that the running migration has handled in its present phase."""
+    migration_retry_us: int
+    """The time until a failed migration is tried again."""
     # END GENERATED
 
 

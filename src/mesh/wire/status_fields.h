@@ -223,7 +223,26 @@
     /* This replica of the service runs no timers and no tasks. */                                 \
     X(BOOL, 75, paused, "paused", NULL, NULL)                                                      \
     /* The service's commands, queries and tasks, and its stored work. */                          \
-    X(FUNCTIONS, 76, functions, "functions", NULL, NULL)
+    X(FUNCTIONS, 76, functions, "functions", NULL, NULL)                                           \
+    /* How the service's release at this replica stands to the data: "executing", "starting", */   \
+    /* "indexing", "waiting", "migrating", "failed", "outdated", "refused" or "stateless". */      \
+    /* It is "" for a log that does not use the service core. */                                   \
+    X(NAME, 77, standing, "standing", NULL, NULL)                                                  \
+    /* Why the release does not execute and what to do, or "". */                                  \
+    X(LONG_TEXT, 78, standing_reason, "standing_reason", NULL, NULL)                               \
+    X(NUMBER, 79, data_version, "data_version", "log_data_version",                                \
+      "The version of a service's data at this replica, or 0 if it is unknown.")                   \
+    X(NUMBER, 80, release_version, "release_version", "log_release_version",                       \
+      "The version of the data on which the release at this replica runs.")                        \
+    /* While this replica migrates: "migrating", "validating", "indexing", "backing_up" or */      \
+    /* "publishing". Otherwise "". */                                                              \
+    X(NAME, 81, migration_phase, "migration_phase", NULL, NULL)                                    \
+    X(NUMBER, 82, migration, "migration", "log_migration",                                         \
+      "The number of the migration that this replica is running, or 0.")                           \
+    X(NUMBER, 83, migration_rows, "migration_rows", "log_migration_rows",                          \
+      "The records that the running migration has handled in its present phase.")                  \
+    X(NUMBER, 84, migration_retry_us, "migration_retry_us", "log_migration_retry_seconds",         \
+      "The time until a failed migration is tried again.")
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -170,6 +170,9 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->unrelated, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->blocker, ZN_SHARDS_MAX);
         want_text(v->logs[i]->backup_error, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->standing, ZN_NAME_MAX);
+        want_text(v->logs[i]->standing_reason, ZN_SHARDS_MAX);
+        want_text(v->logs[i]->migration_phase, ZN_NAME_MAX);
         functions_n += v->logs[i]->n_functions;
         for (size_t k = 0; k < v->logs[i]->n_functions; k++) {
             want_text(v->logs[i]->functions[k]->kind, ZN_NAME_MAX);
@@ -362,6 +365,14 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->executing_s = s->executing_s;
     to->uses_core = s->uses_core;
     to->paused = s->paused;
+    to->standing = text(s->standing);
+    to->standing_reason = text(s->standing_reason);
+    to->data_version = s->data_version;
+    to->release_version = s->release_version;
+    to->migration_phase = text(s->migration_phase);
+    to->migration = s->migration;
+    to->migration_rows = s->migration_rows;
+    to->migration_retry_us = s->migration_retry_us;
     to->n_functions = s->functions_n;
     to->functions = theirs.functions_at[to - theirs.logs];
     for (size_t i = 0; i < s->functions_n; i++)
@@ -767,6 +778,14 @@ static struct zmqnet_raft_status some_log(void)
         .executing_s = (uint32_t)number(),
         .uses_core = one_in(2),
         .paused = one_in(2),
+        .standing = some_text(ZN_NAME_MAX),
+        .standing_reason = some_text(ZN_NAME_LIST_MAX),
+        .data_version = (uint32_t)number(),
+        .release_version = (uint32_t)number(),
+        .migration_phase = some_text(ZN_NAME_MAX),
+        .migration = (uint32_t)number(),
+        .migration_rows = number(),
+        .migration_retry_us = number(),
         .functions_n = some_length(FUNCTIONS_MAX),
         .functions = ours.functions,
         .snapshot_failures = (uint32_t)number(),
