@@ -187,6 +187,27 @@ groups:
           summary: >-
             The program at {{ $labels.instance }} reports a problem. For details, run zmqnet status
 
+      # A failed migration is retried. The alert must not end at the start of each attempt.
+      - alert: ZmqnetReleaseFailed
+        expr: max_over_time(zmqnet_service_standing{standing=~"failed|refused"}[5m]) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            The release of the service {{ $labels.log }} at {{ $labels.instance }} cannot run on the
+            data. For the reason, run zmqnet status
+
+      # This is expected during a rolling deploy.
+      - alert: ZmqnetReleaseOutdated
+        expr: zmqnet_service_standing{standing="outdated"} == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The release of the service {{ $labels.log }} at {{ $labels.instance }} is older than the
+            data, so it cannot take over the writes
+
       - alert: ZmqnetWorkFailing
         expr: zmqnet_service_work_failing > 0
         for: 15m

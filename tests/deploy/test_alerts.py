@@ -83,6 +83,15 @@ CASES = {
         [0, 1],
         2,
     ),
+    "ZmqnetReleaseFailed": (
+        {
+            'zmqnet_service_standing{standing="migrating"}': "1 1 stale",
+            'zmqnet_service_standing{standing="failed"}': "_ _ 1",
+        },
+        [0, 1],
+        2,
+    ),
+    "ZmqnetReleaseOutdated": ({'zmqnet_service_standing{standing="outdated"}': "_ 1x30"}, [30], 31),
     "ZmqnetWorkFailing": ({"zmqnet_service_work_failing": "0 1 0 1x15"}, [1, 17], 18),
     "ZmqnetTaskOverdue": ({"zmqnet_service_work_overdue": "0 1 0 1x5"}, [1, 7], 8),
     "ZmqnetWorkSuspended": ({"zmqnet_service_work_suspended": "0 1"}, [0], 1),

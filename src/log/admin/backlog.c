@@ -148,7 +148,7 @@ void zn_backlog_examine(struct zn_findings *f, const struct zn_survey_log *r)
     if (latest)
         examine_failures(f, latest);
     /* Only the leader runs work, so it does not matter what a follower's release can read. */
-    if (is_leader) {
+    if (is_leader && zn_survey_may_execute(latest)) {
         examine_pause(f, r->status->name, latest);
         examine_waiting(f, latest);
     }

@@ -20,6 +20,7 @@
 #include "base/units.h"
 #include "log/admin/backlog.h"
 #include "log/admin/outage.h"
+#include "log/admin/releases.h"
 #include "mesh/wire/status_fields.h"
 #include "raft/program.h"
 
@@ -251,7 +252,8 @@ static void examine_progress(struct zn_findings *f, const struct zn_survey_log *
                              const struct zmqnet_raft_status *own)
 {
     const struct zmqnet_raft_member member = zn_status_member(r->log, name);
-    if (zn_survey_is_ready(r, name) && member.role != ZMQNET_ROLE_LEARNER)
+    bool is_current = zn_survey_is_ready(r, name) || zn_survey_is_held_back(r, name);
+    if (is_current && member.role != ZMQNET_ROLE_LEARNER)
         return;
     bool lacks_contact = own->leader[0] == '\0' && !own->recovering && own->shards.count == 0;
     if (lacks_contact || own->shards.unavailable_n * 2 > own->shards.count) {
@@ -537,6 +539,7 @@ static size_t examine_log(struct zn_findings *f, const struct zn_survey_log *r)
     }
     examine_clocks(f, r);
     examine_versions(f, r);
+    zn_releases_examine(f, r);
     examine_records(f, r);
     zn_backlog_examine(f, r);
     if (is_sharded)

@@ -233,8 +233,11 @@ bool zn_findings_allow_deploy(const zmqnet_health *health)
         return health->verdict == ZMQNET_VERDICT_HEALTHY;
     for (size_t i = 0; i < health->problems_n; i++) {
         enum zmqnet_problem_code code = zmqnet_health_problem(health, i)->code;
-        if (code != ZMQNET_PROBLEM_WORK_FAILING && code != ZMQNET_PROBLEM_TASK_OVERDUE &&
-            code != ZMQNET_PROBLEM_WORK_PAUSED && row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
+        bool may_be_cured =
+            code == ZMQNET_PROBLEM_MIGRATION_FAILED || code == ZMQNET_PROBLEM_RELEASE_REFUSED ||
+            code == ZMQNET_PROBLEM_WORK_FAILING || code == ZMQNET_PROBLEM_TASK_OVERDUE ||
+            code == ZMQNET_PROBLEM_WORK_PAUSED;
+        if (!may_be_cured && row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
             return false;
     }
     return true;

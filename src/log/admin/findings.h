@@ -13,7 +13,7 @@
 struct zn_finding {
     struct zmqnet_problem problem; /* points to the strings below */
     char machine[ZN_NAME_MAX + 1], log[ZN_NAME_MAX + 1];
-    char text[384], remedy[1024];
+    char text[384], remedy[1536];
 };
 
 struct zn_findings {
@@ -36,7 +36,8 @@ struct zn_findings {
 /* Returns the verdict in the code's row of ZMQNET_PROBLEMS. */
 enum zmqnet_verdict zn_findings_verdict_of(enum zmqnet_problem_code code);
 
-/* Returns whether the verdict is HEALTHY, or would be without the problems of timers and tasks. */
+/* Returns whether the verdict is HEALTHY, or would be without the problems that a deploy may cure:
+ * those of releases, timers and tasks. */
 bool zn_findings_allow_deploy(const zmqnet_health *health);
 
 /* Returns a report without problems, and with a member for each replica of the peers file. Returns

@@ -6,6 +6,7 @@ sources = {
   'findings.c': ['cold'],
   'health.c': ['cold'],
   'outage.c': ['cold'],
+  'releases.c': ['cold'],
   'reload.c': ['cold'],
   'survey.c': ['cold'],
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/names.h"
+#include "log/admin/releases.h"
 #include "mesh/wire/status_fields.h"
 
 /* The members of a new log join it a moment after each other, and look as if they had lost their
@@ -26,7 +27,7 @@ struct census {
     size_t working_n;      /* they can vote and store entries */
     size_t full_n;         /* the working voters whose disks have no room */
     size_t ready_n;        /* they would keep the log available if others failed */
-    size_t ready_copies_n; /* the ready voters that are not witnesses */
+    size_t ready_copies_n; /* the ready voters that could execute the writes */
     uint32_t waiting_s;    /* the longest time for which a working voter has not been ready */
     bool has_fault;
     char lost[ZN_NAME_LIST_MAX + 1]; /* the names of the `lost_n` voters */
@@ -43,8 +44,9 @@ static struct census take_census(const struct zn_survey_log *r)
         if (!is_voter(role))
             continue;
         c.voters_n++;
-        c.ready_n += zn_survey_is_ready(r, name);
-        c.ready_copies_n += zn_survey_is_ready(r, name) && role == ZMQNET_ROLE_MEMBER;
+        c.ready_n += zn_survey_is_ready(r, name) || zn_survey_is_held_back(r, name);
+        c.ready_copies_n += zn_survey_is_ready(r, name) && role == ZMQNET_ROLE_MEMBER &&
+                            (!own || zn_survey_may_execute(own));
         if (!own) {
             c.working_n += zn_survey_is_presumed_ready(r->survey, name);
             c.silent_n += !zn_survey_is_presumed_ready(r->survey, name);
@@ -57,7 +59,9 @@ static struct census take_census(const struct zn_survey_log *r)
         } else if (own->disk_error == 0 && !own->yielded) {
             c.working_n++;
             c.full_n += own->short_of_space;
-            if (own->waiting_s > c.waiting_s)
+            /* Such a release may have kept the replica from being ready for any time. */
+            bool is_of_release = !zn_survey_may_execute(own) && !zn_survey_stands(own, "outdated");
+            if (own->waiting_s > c.waiting_s && !is_of_release)
                 c.waiting_s = own->waiting_s;
         }
     }
@@ -207,7 +211,7 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
     } else if (c->full_n > 0 && c->working_n - c->full_n < majority) {
         report_no_space(f);
     } else {
-        return !check_leader(f, r, c);
+        return !zn_releases_check_writes(f, r) && !check_leader(f, r, c);
     }
     return false;
 }

@@ -130,6 +130,32 @@ bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name)
     return own->ready && !own->recovering && own->shards.working_n >= own->shards.held_n;
 }
 
+bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name)
+{
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+    if (!own || own->ready || own->recovering || own->leader[0] == '\0' || zn_survey_has_fault(own))
+        return false;
+    if (zn_survey_stands(own, "starting")) /* which also covers a replica that is catching up */
+        return own->data_version != 0 && own->applied_index >= own->commit_index;
+    return !zn_survey_may_execute(own);
+}
+
+/* Returns whether the replica's release has failed or was refused in an earlier deploy. The present
+ * deploy may be the remedy, so it must be able to reach that replica. */
+static bool awaits_correction(const struct zn_survey_log *r, const char *replica)
+{
+    const struct zmqnet_raft_status *failed = zn_survey_log_at(r, replica);
+    if (!zn_survey_is_held_back(r, replica) ||
+        !(zn_survey_stands(failed, "failed") || zn_survey_stands(failed, "refused")))
+        return false;
+    uint64_t uptime_us = zn_survey_status(r->survey, replica)->uptime_us;
+    ZN_SURVEY_EACH (r, name, own)
+        if (own->ready && zn_survey_status(r->survey, name)->uptime_us < uptime_us &&
+            zn_survey_stands(own, "executing"))
+            return true;
+    return false;
+}
+
 bool zn_survey_has_leader(const struct zn_survey_log *r)
 {
     const char *leader = r->log->leader;
@@ -208,7 +234,7 @@ static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
         return shards_tolerate_failure(r, ready);
     for (size_t i = 0; i < log->members_n && log->leader[0] != '\0'; i++) {
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, log->members[i].name);
-        if (own == NULL || !own->ready)
+        if (own == NULL || !(own->ready || awaits_correction(r, log->members[i].name)))
             continue;
         enum zmqnet_role role = log->members[i].role;
         bool same_leader = strcmp(own->leader, log->leader) == 0;
@@ -265,13 +291,17 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
 {
     const char *name = member.name;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-    bool is_sound = own != NULL && own->ready && own->diverged_index == 0;
+    bool is_sound =
+        own != NULL && (own->ready || awaits_correction(r, name)) && own->diverged_index == 0;
     if (is_sound && zn_status_member(own, name).role == member.role)
         return;
     if (own != NULL && put_fault(own, name, why))
         return;
     if (own == NULL && zn_survey_has_asked(r->survey, name))
         add(why, "%s does not answer, or has not opened the log", name);
+    else if (zn_survey_is_held_back(r, name))
+        add(why, "the release at %s does not execute: %s", name,
+            own->standing_reason[0] != '\0' ? own->standing_reason : own->standing);
     else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
         add(why, "%s has no contact with the leader", name);
     else

@@ -7,6 +7,8 @@
 #ifndef ZN_LOG_ADMIN_SURVEY_H
 #define ZN_LOG_ADMIN_SURVEY_H
 
+#include <string.h>
+
 #include "base/limits.h"
 #include "zmqnet_health.h"
 
@@ -67,6 +69,24 @@ bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name);
  * while after that leader has stopped. */
 bool zn_survey_has_leader(const struct zn_survey_log *r);
 
+/* Compares the standing of a service's release, which struct zmqnet_raft_status describes. */
+static inline bool zn_survey_stands(const struct zmqnet_raft_status *own, const char *standing)
+{
+    return strcmp(own->standing, standing) == 0;
+}
+
+/* Returns false if the replica's release is known to execute no calls. A replica that is starting
+ * does not know yet. */
+static inline bool zn_survey_may_execute(const struct zmqnet_raft_status *own)
+{
+    return own->standing[0] == '\0' || zn_survey_stands(own, "executing") ||
+           zn_survey_stands(own, "starting") || zn_survey_stands(own, "stateless");
+}
+
+/* Returns whether the replica stores entries and votes, and only its release keeps it from being
+ * ready. */
+bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name);
+
 /* Returns whether a replica with this role votes, or is going to vote. */
 static inline bool zn_survey_is_voter(enum zmqnet_role role)
 {
@@ -104,7 +124,9 @@ bool zn_survey_tolerates_failure(const struct zn_survey *survey, struct zn_fragi
 bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
                               char why[ZN_SURVEY_TEXT_MAX]);
 /* Returns whether every log matches the peers file, and is up to date at every replica. Sets `why`
- * to what is missing, or to "" if the result is true. */
+ * to what is missing, or to "" if the result is true. A failed or refused release no longer counts
+ * once another replica has been started later, and executes. So such a release stops its own
+ * rolling deploy, but not the deploy that corrects it. */
 bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TEXT_MAX]);
 
 #endif

@@ -224,6 +224,12 @@ static void service_metrics(const zmqnet_status *s, struct zn_text *out)
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
         if (log->uses_core)
             zn_text_printf(out, "zmqnet_service_paused{log=\"%s\"} %d\n", log->name, log->paused);
+    metadata(out, "service_standing", "gauge",
+             "How the release at this replica stands to the data, as a label.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+        if (log->uses_core)
+            zn_text_printf(out, "zmqnet_service_standing{log=\"%s\",standing=\"%s\"} 1\n",
+                           log->name, log->standing);
 }
 
 /* ---- a status ---- */

@@ -50,6 +50,8 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
         zn_text_add(&line, "the replicas that store the replicated log are reachable\n");
     else if (log && log->leader[0] == '\0')
         zn_text_add(&line, "the replicated log has no leader\n");
+    else if (log && log->standing_reason[0] != '\0')
+        zn_text_printf(&line, "the release does not execute (%s)\n", log->standing);
     else if (s->logs_n > 0)
         zn_text_printf(&line, "the replicated log has %scaught up\n", ready ? "" : "not ");
     else

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * `zmqnet status`: the health report, and the facts behind it. The exit code is 0 only if the
- * verdict is "healthy", or if only timers and tasks have problems, which a deploy may cure.
+ * verdict is "healthy", or if there are only problems that a deploy may cure.
  *
  * With -n: the view of one replica, a row for each replica of its peers file. Exit 3: a majority is
  * up; 4: no majority is up; 5: the replica was reached and did not answer; 6: the replica was not

@@ -130,6 +130,18 @@ static void describe_fragile_shards(struct waiting *w)
     }
 }
 
+/* The wait succeeds although these replicas cannot execute, so that a rolling deploy continues. */
+static void warn_of_releases(const struct zn_survey *survey)
+{
+    struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_survey_logs(survey, reports);
+    for (size_t i = 0; i < n; i++)
+        ZN_SURVEY_EACH (&reports[i], name, own)
+            if (!zn_survey_may_execute(own))
+                zn_output_warn("warning: the release of %s at %s does not execute: %s",
+                               own->program, name, own->standing_reason);
+}
+
 /* With -n, the other replicas are asked only about their log. */
 static bool log_is_healthy(struct waiting *w, uint64_t end_us)
 {
@@ -144,6 +156,8 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
     zn_text_free(&w->shards);
     if (!is_healthy)
         describe_fragile_shards(w);
+    else if (v->o->log)
+        warn_of_releases(&v->survey);
     v->n = asked;
     return is_healthy;
 }

@@ -20,12 +20,15 @@ static void put_index(uint64_t index, struct zn_text *out)
         zn_text_add(out, "\t-");
 }
 
-static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_status *log)
+static const char *state_name(const struct zn_survey_log *r, struct zmqnet_raft_member member)
 {
-    if (role == ZMQNET_ROLE_LEARNER)
+    const struct zmqnet_raft_status *log = zn_survey_log_at(r, member.name);
+    if (member.role == ZMQNET_ROLE_LEARNER)
         return "learner";
     if (log->ready)
         return "ready";
+    if (zn_survey_is_held_back(r, member.name))
+        return "not ready";
     if (log->recovering)
         return "recovering";
     if (log->leader[0] == '\0')
@@ -65,7 +68,9 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
         zn_text_printf(out, "\t%.1f MiB\t%s\t", (double)own->disk_bytes / (1 << 20),
                        ZN_DURATION(own->sync_p99_us));
         if (!put_fault(own, out))
-            zn_text_add(out, state_name(member.role, own));
+            zn_text_add(out, state_name(r, member));
+        if (!zn_survey_may_execute(own) || zn_survey_is_held_back(r, member.name))
+            zn_text_printf(out, ", release: %s", own->standing);
         char progress[ZN_SURVEY_TEXT_MAX] = "";
         zn_survey_add_progress(member, progress);
         zn_text_add(out, progress);

@@ -226,6 +226,119 @@ TEST(stored_work_is_judged_by_the_leader_and_attempts_by_each_machine)
     end();
 }
 
+/* ---- releases ---- */
+
+static void set_standings(const char *alpha, const char *bravo, const char *charlie)
+{
+    const char *standings[] = {alpha, bravo, charlie};
+    for (size_t i = 0; i < 3; i++) {
+        struct zmqnet_raft_status *log = &c.logs[i][0];
+        bool executes = strcmp(standings[i], "executing") == 0;
+        log->standing = standings[i];
+        log->standing_reason = executes ? "" : "the reason";
+        log->data_version = 1;
+        log->change = ZMQNET_CHANGE_COMPLETE;
+        log->ready = executes || (strcmp(standings[i], "outdated") == 0 && c.logs[ALPHA][0].ready &&
+                                  i != ALPHA);
+        log->waiting_s = log->ready ? 0 : ZN_HEALTH_PATIENCE_S;
+    }
+}
+
+static bool is_deploy_step_complete(void)
+{
+    char why[ZN_SURVEY_TEXT_MAX];
+    struct zn_fragile_log fragile;
+    return zn_survey_is_complete(&c.survey, why) &&
+           zn_survey_tolerates_failure(&c.survey, &fragile);
+}
+
+TEST(a_long_migration_shows_its_progress_and_needs_no_person)
+{
+    begin(3, 1);
+    set_standings("migrating", "executing", "executing");
+    c.logs[ALPHA][0].migration = 7;
+    c.logs[ALPHA][0].migration_rows = 1234;
+    assert_string_equal(diagnose(NULL), "migrating");
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_UNAVAILABLE);
+    assert_non_null(strstr(c.health->summary, "step 7, 1234 records"));
+    assert_false(is_deploy_step_complete());
+    set_standings("migrating", "waiting", "waiting");
+    assert_string_equal(diagnose(NULL), "migrating starting starting");
+    end();
+}
+
+TEST(a_failed_release_stops_writes_only_if_no_member_executes)
+{
+    begin(3, 1);
+    set_standings("executing", "failed", "executing");
+    assert_string_equal(diagnose(NULL), "migration_failed!");
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_DEGRADED);
+    assert_int_equal(c.health->may_fail_n, 1);
+    assert_true(zn_findings_allow_deploy(c.health));
+    assert_non_null(strstr(zmqnet_health_problem(c.health, 0)->remedy, "the reason"));
+    set_standings("executing", "failed", "refused");
+    assert_string_equal(diagnose(NULL), "migration_failed! release_refused!");
+    assert_int_equal(c.health->may_fail_n, 0);
+    set_standings("failed", "failed", "refused");
+    assert_string_equal(diagnose(NULL),
+                        "no_release! migration_failed! migration_failed! release_refused!");
+    assert_false(zn_findings_allow_deploy(c.health));
+    end();
+}
+
+TEST(a_failed_release_stops_its_own_deploy_but_not_the_next_one)
+{
+    begin(3, 1);
+    set_standings("executing", "failed", "executing");
+    c.statuses[ALPHA].uptime_us = c.statuses[CHARLIE].uptime_us = 100 * ZN_SECOND;
+    c.statuses[BRAVO].uptime_us = 10 * ZN_SECOND;
+    assert_false(is_deploy_step_complete());
+    c.statuses[CHARLIE].uptime_us = ZN_SECOND;
+    assert_true(is_deploy_step_complete());
+    set_standings("executing", "failed", "failed");
+    assert_false(is_deploy_step_complete());
+    end();
+}
+
+TEST(an_outdated_release_is_a_warning_while_the_leader_executes)
+{
+    begin(3, 1);
+    set_standings("executing", "outdated", "outdated");
+    assert_string_equal(diagnose(NULL), "upgrade_pending upgrade_pending");
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_HEALTHY);
+    assert_int_equal(c.health->may_fail_n, 0);
+    assert_true(is_deploy_step_complete());
+    set_standings("outdated", "outdated", "outdated");
+    stop_machine(CHARLIE, 1);
+    assert_string_equal(diagnose(NULL),
+                        "no_release! machine_down! upgrade_pending upgrade_pending");
+    end();
+}
+
+TEST(a_release_that_is_not_accepted_yet_is_starting_once_it_has_caught_up)
+{
+    begin(3, 1);
+    set_standings("executing", "indexing", "starting");
+    assert_string_equal(diagnose(NULL), "starting starting");
+    c.logs[CHARLIE][0].commit_index = 9;
+    assert_string_equal(diagnose(NULL), "catching_up starting");
+    set_standings("indexing", "indexing", "indexing");
+    assert_string_equal(diagnose(NULL), "not_serving starting starting starting");
+    set_standings("waiting", "waiting", "waiting");
+    assert_string_equal(diagnose(NULL), "not_serving! starting starting starting");
+    end();
+}
+
+TEST(an_election_needs_no_person_because_a_release_has_failed_long_ago)
+{
+    begin(3, 1);
+    set_standings("executing", "failed", "executing");
+    lose_leader(1);
+    c.logs[BRAVO][0].waiting_s = 3600;
+    assert_string_equal(diagnose(NULL), "no_leader migration_failed!");
+    end();
+}
+
 TEST(long_names_of_functions_do_not_displace_the_remedy)
 {
     static struct zmqnet_function_status functions[10];

@@ -644,7 +644,7 @@ static struct {
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     struct zmqnet_function_status functions[FUNCTIONS_MAX];
     zmqnet_status status;
-    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 18 * ZN_RAFT_LOGS_MAX +
+    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 21 * ZN_RAFT_LOGS_MAX +
                ZN_RAFT_MEMBERS_MAX + 2 * FUNCTIONS_MAX][ZN_SHARDS_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
