@@ -830,7 +830,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
  * that this replica has applied.
  * Returns a transaction that is valid until the callback returns. The result is NULL for a
  * hand-written state machine, outside the callbacks of this log or shard, while a snapshot is being
- * loaded, and inside `execute`, which receives its own transaction. Does not block. */
+ * loaded, and inside `execute`, which receives its own transaction. It is also NULL if the data has
+ * another version than this release (struct zmqnet_migration), and a read then fails with
+ * ZMQNET_EAPPLY. Does not block. */
 ZMQNET_API zmqnet_txn *zmqnet_raft_txn(zmqnet_raft *raft);
 
 /* ---- snapshots and backups ------------------------------------------------------------------ */

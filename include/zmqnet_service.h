@@ -100,8 +100,9 @@ struct zmqnet_function {
     uint32_t since;
 };
 
-/* Converts the records from the previous version of the data to the next. The data starts at version
- * 1, and a release runs only on data that has the version of its last migration. Never grows. */
+/* Converts the records from the previous version of the data to the next. The data starts at
+ * version 1, and a release runs only on data that has the version of its last migration. Never
+ * grows. */
 struct zmqnet_migration {
     uint32_t version; /* that it converts to; at least 2 */
     /* Runs at the leader, in a thread of the library, on a private copy of the records. It may run
@@ -119,11 +120,13 @@ struct zmqnet_core_options {
     size_t functions_n;                      /* at most ZMQNET_FUNCTIONS_MAX */
     bool paused; /* this replica runs no timers and no tasks. ZMQNET_PAUSED=1 also sets it */
 
-    /* In ascending order of their versions, without gaps; copied. May be NULL if migrations_n is 0. */
+    /* In ascending order of their versions, without gaps; copied. May be NULL if migrations_n is
+     * 0. */
     const struct zmqnet_migration *migrations;
     size_t migrations_n;
-    /* Names this build of the program, as in "1.4.2", in at most 255 bytes of UTF-8; copied. After a
-     * failed migration, a release with another name need not wait for the back-off. May be NULL. */
+    /* Names this build of the program, as in "1.4.2", in at most 255 bytes of UTF-8; copied. After
+     * a failed migration, a release with another name need not wait for the back-off. May be
+     * NULL. */
     const char *release;
     bool skips_upgrade_backup; /* do not back up the old data before a migration is published */
 };
@@ -281,8 +284,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const 
 struct zmqnet_stored_work {
     const char *id; /* read only; not followed by a NUL */
     size_t id_bytes;
-    /* The converter may change these. What they then point to must stay valid until the converter is
-     * called again, or until zmqnet_migrate_work() returns. */
+    /* The converter may change these. What they then point to must stay valid until the converter
+     * is called again, or until zmqnet_migrate_work() returns. */
     const char *function;
     const void *body;
     size_t body_bytes;

@@ -13,6 +13,8 @@
 struct zn_health_report {
     bool is_impaired;    /* leadership is never transferred to an impaired member */
     uint64_t backlog_us; /* the estimated time to apply all committed entries */
+    /* How much the member's program wants to lead. It differs from 0 only during an upgrade. */
+    int32_t preference;
 };
 
 /* Whether `a` is less fit to lead than `than`. A backlog counts only if the other backlog is far
@@ -22,6 +24,8 @@ static inline bool zn_health_report_is_worse(struct zn_health_report a,
 {
     if (a.is_impaired || than.is_impaired)
         return !than.is_impaired;
+    if (a.preference != than.preference)
+        return a.preference < than.preference;
     uint64_t far_shorter_us = a.backlog_us / ZN_BACKLOG_FACTOR;
     return far_shorter_us > ZN_BACKLOG_NOISE_US && far_shorter_us > than.backlog_us;
 }

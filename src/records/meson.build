@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'diff.c': [],
   'effects.c': [],
   'key_part.c': [],
   'quota.c': [],

@@ -13,6 +13,7 @@
  *   scan.c      reads a saved record store in order, without loading it
  *   records.c   applies entries; saves and loads snapshots
  *   txn.c       the functions of zmqnet_txn.h: reads, writes and the undo log
+ *   diff.c      the difference between two trees, as entries
  *   quota.c     the size limit
  *   read_set.c  what a blocking query has read
  *   effects.c   the encoding of writes and entries

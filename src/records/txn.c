@@ -24,8 +24,25 @@ struct zn_undo {
 
 /* ---- reading ---- */
 
+/* Only the draft's own thread writes the counter, so it needs no locked instruction. */
+static void count(atomic_ullong *counter)
+{
+    uint64_t before = atomic_load_explicit(counter, memory_order_relaxed);
+    atomic_store_explicit(counter, before + 1, memory_order_relaxed);
+}
+
+static bool is_cancelled(zmqnet_txn *txn)
+{
+    if (!txn->draft || !atomic_load_explicit(&txn->draft->is_cancelled, memory_order_relaxed))
+        return false;
+    zn_txn_fail(txn, ZMQNET_ECLOSED, "the attempt was cancelled");
+    return true;
+}
+
 static void note_read(const zmqnet_txn *txn, struct zn_bound lower, struct zn_bound upper)
 {
+    if (txn->draft)
+        count(&txn->draft->touches_n);
     if (txn->reads)
         zn_read_set_add(txn->reads, lower, upper);
 }
@@ -95,6 +112,8 @@ static const struct zn_kv *step_down(zmqnet_txn *txn, struct zn_bound lower, str
 bool zmqnet_txn_next(zmqnet_txn *txn, const struct zmqnet_key_range *range,
                      struct zmqnet_record *record)
 {
+    if (is_cancelled(txn))
+        return false;
     struct zn_bound lower = lower_bound_of(range);
     struct zn_bound upper = upper_bound_of(range);
     if (record->key && range->reverse)
@@ -110,6 +129,8 @@ bool zmqnet_txn_next(zmqnet_txn *txn, const struct zmqnet_key_range *range,
                                : step_up(txn, after_reserved, upper);
     if (found)
         *record = show(found);
+    if (found && txn->draft)
+        count(&txn->draft->visited_n);
     return found != NULL;
 }
 
@@ -158,6 +179,8 @@ static int fail_for_space(zmqnet_txn *txn)
 
 uint64_t zn_txn_excess_bytes(const struct zmqnet_txn *txn)
 {
+    if (txn->draft)
+        return 0;
     uint64_t bytes = zn_quota_other_bytes(txn->share) + txn->tree->bytes;
     uint64_t bytes_max = txn->share->quota->bytes_max;
     return bytes > bytes_max ? bytes - bytes_max : 0;
@@ -169,7 +192,7 @@ static int check_write(zmqnet_txn *txn, const void *key, size_t key_bytes, size_
 {
     if (!txn->may_write)
         return ZMQNET_ESTATE;
-    if (txn->error != 0)
+    if (txn->error != 0 || is_cancelled(txn))
         return txn->error;
     if (is_hidden(txn, key, key_bytes))
         return zn_txn_fail(txn, ZMQNET_EINVAL,
@@ -203,9 +226,47 @@ static bool reserve_undo(zmqnet_txn *txn)
     return true;
 }
 
+/* Sets *old as zn_tree_put() does, and *added to the new record. Returns false if memory is
+ * short. */
+static bool change_tree(struct zn_tree *tree, const struct zn_write *write, struct zn_kv **added,
+                        struct zn_kv **old)
+{
+    if (write->is_delete)
+        return zn_tree_delete(tree, write->key, write->key_bytes, old);
+    *added = zn_kv_new(write->key, write->key_bytes, write->value, write->value_bytes);
+    if (*added && zn_tree_put(tree, *added, old))
+        return true;
+    zn_kv_drop(added);
+    return false;
+}
+
+/* In a draft, the undo log only keeps the replaced records alive. A record with further references
+ * belongs to the original tree, which outlives the draft. */
+static int write_to_draft(zmqnet_txn *txn, const struct zn_write *write)
+{
+    struct zn_kv *added = NULL;
+    struct zn_kv *old = NULL;
+    if (!write->is_delete && txn->tree->bytes > txn->draft->bytes_max)
+        return zn_txn_fail(txn, ZMQNET_ENOSPACE,
+                           "the records have grown to %" PRIu64 " bytes, which is far more than "
+                           "their limit. Delete records, or raise the limit",
+                           txn->tree->bytes);
+    if (!reserve_undo(txn) || !change_tree(txn->tree, write, &added, &old))
+        return zn_txn_fail_for_memory(txn);
+    if (old && atomic_load(&old->refs) == 1)
+        txn->undo[txn->undo_n++] = (struct zn_undo){.record = old};
+    else
+        zn_kv_drop(&old);
+    count(&txn->draft->touches_n);
+    count(&txn->draft->written_n);
+    return 0;
+}
+
 /* Encodes the write first, because nothing can fail once the tree has changed. */
 static int make_write(zmqnet_txn *txn, const struct zn_write *write)
 {
+    if (txn->draft)
+        return write_to_draft(txn, write);
     size_t writes_bytes = txn->writes.n;
     uint8_t *to = reserve_undo(txn) ? zn_bytes_add(&txn->writes, zn_write_bytes(write)) : NULL;
     if (!to)
@@ -214,19 +275,12 @@ static int make_write(zmqnet_txn *txn, const struct zn_write *write)
 
     struct zn_kv *added = NULL;
     struct zn_kv *old = NULL;
-    bool is_done;
-    if (write->is_delete) {
-        is_done = zn_tree_delete(txn->tree, write->key, write->key_bytes, &old);
-    } else {
-        added = zn_kv_new(write->key, write->key_bytes, write->value, write->value_bytes);
-        is_done = added && zn_tree_put(txn->tree, added, &old);
-    }
+    bool is_done = change_tree(txn->tree, write, &added, &old);
     if (is_done && (old || added)) {
         txn->undo[txn->undo_n++] = (struct zn_undo){old ? old : added, ++txn->writes_n,
                                                     (uint32_t)writes_bytes, .was_added = !old};
         return 0;
     }
-    zn_kv_drop(&added);
     txn->writes.n = writes_bytes;
     return is_done ? 0 : zn_txn_fail_for_memory(txn);
 }
@@ -240,8 +294,8 @@ int zmqnet_txn_put(zmqnet_txn *txn, const void *key, size_t key_bytes, const voi
     /* The size limit is judged at the end, because the transaction may yet delete something. This
      * check only keeps a runaway transaction from using up the leader's memory. */
     uint64_t bytes = txn->tree->bytes;
-    if (bytes > txn->begin_bytes && bytes - txn->begin_bytes > txn->share->quota->bytes_max &&
-        !txn->ignores_limit)
+    if (!txn->ignores_limit && bytes > txn->begin_bytes &&
+        bytes - txn->begin_bytes > txn->share->quota->bytes_max)
         return fail_for_space(txn);
     return make_write(txn, &(struct zn_write){key, value, (uint32_t)value_bytes,
                                               (uint16_t)key_bytes, .is_delete = false});
@@ -298,6 +352,8 @@ int zmqnet_txn_rollback(zmqnet_txn *txn, uint64_t savepoint)
 {
     if (!txn->may_write)
         return ZMQNET_ESTATE;
+    if (txn->draft)
+        return zn_txn_fail(txn, ZMQNET_ESTATE, "a migration cannot roll back to a savepoint");
     size_t n = txn->undo_n;
     while (last_number(txn, n) > savepoint / 2)
         n--;
@@ -348,12 +404,33 @@ void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share)
     txn->error = 0;
 }
 
+void zn_txn_begin_draft(struct zmqnet_txn *txn, struct zn_tree *clone, struct zn_draft *draft)
+{
+    txn->tree = clone;
+    txn->draft = draft;
+    txn->may_write = txn->ignores_limit = true;
+}
+
+void zn_txn_release_replaced(struct zmqnet_txn *txn)
+{
+    while (txn->draft && txn->undo_n > 0)
+        zn_kv_drop(&txn->undo[--txn->undo_n].record);
+}
+
+void zn_txn_publish(struct zmqnet_txn *txn, struct zn_tree_diff **diff)
+{
+    assert(txn->may_write && txn->writes.n == 0 && txn->error == 0 && !txn->publication);
+    txn->publication = *diff;
+    *diff = NULL;
+}
+
 /* Returns false if the transaction would grow the store beyond its limit. */
 static bool claim_space(zmqnet_txn *txn)
 {
     if (txn->tree->bytes > txn->begin_bytes && !txn->ignores_limit)
         return zn_quota_try_growth(txn->share, txn->tree->bytes);
-    zn_quota_set_executed(txn->share, txn->tree->bytes);
+    const struct zn_tree *result = txn->publication ? &txn->publication->to : txn->tree;
+    zn_quota_set_executed(txn->share, result->bytes);
     return true;
 }
 

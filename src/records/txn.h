@@ -18,6 +18,7 @@
 #ifndef ZN_RECORDS_TXN_H
 #define ZN_RECORDS_TXN_H
 
+#include "records/diff.h"
 #include "records/effects.h"
 #include "records/quota.h"
 #include "records/read_set.h"
@@ -29,6 +30,16 @@
 
 struct zn_core;
 
+/* A draft is a transaction on a private clone of the tree, for a migration. A failure drops the
+ * whole clone, so a draft has no undo log, and does not encode its writes. Another thread may read
+ * the counters, and may set `is_cancelled`. Writes then fail, and scans end. */
+struct zn_draft {
+    uint64_t bytes_max; /* of the clone, to stop a runaway migration */
+    atomic_bool is_cancelled;
+    atomic_ullong touches_n; /* all reads and writes */
+    atomic_ullong visited_n, written_n;
+};
+
 /* The handle through which a callback reads and writes records. A struct in which only `tree` is
  * set is a valid read-only transaction. */
 struct zmqnet_txn {
@@ -39,6 +50,11 @@ struct zmqnet_txn {
     /* Keys with ZN_RESERVED_PREFIX can be neither read nor written. */
     bool hides_reserved;
     uint64_t clock_us; /* the time to which `resets_time` sets the log, or 0 if it is unknown */
+
+    struct zn_draft *draft; /* NULL unless the transaction is a draft */
+    /* If set, this difference takes the place of the transaction's writes. Whoever ends the
+     * transaction must take it. */
+    struct zn_tree_diff *publication;
 
     /* The undo log of all transactions since the last zn_txn_undo_all(). */
     struct zn_undo *undo;
@@ -66,6 +82,16 @@ struct zmqnet_txn {
 
 /* Begins a transaction that may write. */
 void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share);
+
+/* Begins a draft. `txn` must be zeroed. End it with zn_txn_release_replaced() and
+ * zn_txn_shrink(). */
+void zn_txn_begin_draft(struct zmqnet_txn *txn, struct zn_tree *clone, struct zn_draft *draft);
+/* A draft keeps the records that it replaces or deletes, because its callback may still point into
+ * them. This function frees them. It does nothing for other transactions. */
+void zn_txn_release_replaced(struct zmqnet_txn *txn);
+/* Makes a transaction without writes publish a difference from the present records. Takes *diff,
+ * and sets it to NULL. The transaction must then commit. */
+void zn_txn_publish(struct zmqnet_txn *txn, struct zn_tree_diff **diff);
 
 /* Fails the transaction as a failed write does, with an explanation for the caller. Returns
  * `error`. */

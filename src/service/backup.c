@@ -10,6 +10,7 @@
 #include "log/apply/limits.h"
 #include "os/entropy.h"
 #include "raft/limits.h"
+#include "service/core/manifest.h"
 #include "zmqnet_service.h"
 
 struct loaded_backup {
@@ -110,6 +111,8 @@ int zmqnet_backup_open(zmqnet_backup **opened, const char *path, struct zmqnet_d
     backup->shown.program = backup->program.name;
     backup->shown.version = backup->program.version;
     backup->shown.txn = &backup->records.view;
+    uint32_t version = zn_core_manifest_version(&(struct zn_store){backup->shown.txn, true, NULL});
+    backup->shown.data_version = version != 0 ? version : 1;
     *opened = &backup->shown;
     if (rc != 0)
         zmqnet_backup_close(opened);

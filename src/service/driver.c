@@ -14,6 +14,7 @@
 #include "os/entropy.h"
 #include "os/sigterm.h"
 #include "service/core/census.h"
+#include "service/rollout_driver.h"
 
 #define CENSUS_US ZN_SECOND
 #define STOP_US (10 * ZN_SECOND) /* longer than any drain, for a loop that no longer runs */
@@ -35,7 +36,8 @@ struct note {
 struct zn_service_driver {
     struct zn_extension extension;
     struct zn_service_owner owner;
-    zmqnet_raft *raft; /* NULL until it is attached */
+    zmqnet_raft *raft;                 /* NULL until it is attached */
+    struct zn_rollout_driver *rollout; /* likewise */
 
     /* These belong to the log's callbacks. */
     struct zn_core core;
@@ -51,6 +53,8 @@ struct zn_service_driver {
     uint64_t next_census_us, census_index;
     struct zn_census shown; /* `rows` points into it */
     struct zmqnet_function_status *rows;
+
+    atomic_bool is_closing; /* the owner has begun to stop */
 
     pthread_mutex_t lock;   /* protects the remaining members */
     pthread_cond_t changed; /* there are orders, or the driver has stopped or is detached */
@@ -93,8 +97,10 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
         driver->core.declines_timers =
             !zn_scheduler_takes_timers(&driver->scheduler) || zn_sigterm_is_pending();
         zn_mutex_unlock(&driver->lock);
+        driver->core.publication = zn_rollout_driver_take_result(driver->rollout, request);
     }
     int code = zn_core_execute(&driver->core, request, txn, reply, reply_bytes);
+    zn_tree_diff_free(&driver->core.publication);
     uint64_t due_us = driver->core.call.work.first_due_us;
     if (due_us != UINT64_MAX) { /* the loop has a turn after this round, so it needs no signal */
         zn_mutex_lock(&driver->lock);
@@ -110,6 +116,16 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
     struct zn_service_driver *driver = arg;
     uint64_t now_us = query->authority == ZMQNET_AUTHORITY_OPERATOR ? guess_time_us(driver) : 0;
     return zn_core_query(&driver->core, query, now_us, reply, reply_bytes);
+}
+
+static void on_applied(zmqnet_txn *txn, uint64_t index, uint64_t term, void *arg)
+{
+    zn_rollout_driver_observe(((struct zn_service_driver *)arg)->rollout, txn, index, term);
+}
+
+static bool admits(zmqnet_txn *txn, void *arg)
+{
+    return zn_core_admits(&((struct zn_service_driver *)arg)->core, txn);
 }
 
 static void on_note(enum zmqnet_level level, const char *id, const char *text, void *arg)
@@ -133,7 +149,7 @@ static void on_census_read(int status, void *arg)
 {
     struct zn_service_driver *driver = arg;
     const struct zn_store store =
-        zn_core_store(&driver->core, status == 0 ? zmqnet_raft_txn(driver->raft) : NULL);
+        zn_core_store(&driver->core, status == 0 ? zn_log_txn(driver->raft) : NULL);
     bool is_taken = store.txn && zn_census_take(&driver->census, &store, &driver->core.release,
                                                 guess_time_us(driver));
     zn_mutex_lock(&driver->lock);
@@ -263,13 +279,15 @@ static void write_notes(struct zn_service_driver *driver, uint64_t applied_index
     }
 }
 
-static uint64_t on_turn(const struct zn_extension_facts *facts, void *arg)
+static uint64_t on_turn(const struct zn_extension_facts *facts, struct zn_extension_state *state,
+                        void *arg)
 {
     struct zn_service_driver *driver = arg;
     struct zn_scheduler *scheduler = &driver->scheduler;
+    bool has_attempt = zn_rollout_driver_turn(driver->rollout, facts, driver->is_closing, state);
     const struct zn_scheduler_facts seen = {
         .now_us = facts->now_us,
-        .term = facts->term,
+        .term = state->executing_term,
         .clock_us = facts->clock_us,
         .time_us = facts->term != 0 ? facts->time_us : 0,
         .has_sigterm = zn_sigterm_is_pending(),
@@ -285,7 +303,7 @@ static uint64_t on_turn(const struct zn_extension_facts *facts, void *arg)
     start_census(driver, facts);
 
     bool has_stopped = !driver->is_stopped && scheduler->is_closing &&
-                       (facts->is_stopping || zn_scheduler_is_drained(scheduler));
+                       (facts->is_stopping || (zn_scheduler_is_drained(scheduler) && !has_attempt));
     driver->is_stopped |= has_stopped;
     bool wakes = (has_stopped || scheduler->orders_n > 0) && !driver->is_detached;
     uint64_t next_us = facts->is_stopping ? UINT64_MAX : zn_scheduler_next_us(scheduler);
@@ -397,10 +415,21 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
     core->clock_us = zn_clock_us;
     core->notes = (struct zn_notes){on_note, driver};
     zn_entropy(core->secret, sizeof core->secret);
+    const struct zn_rollout_driver_options rollout = {
+        .raft = raft,
+        .core = core,
+        .runner = owner.runner,
+        .sibling = owner.sibling ? owner.sibling->rollout : NULL,
+        .fail = owner.fail,
+        .arg = owner.arg,
+    };
+    int rc = zn_rollout_driver_open(&driver->rollout, &rollout, diag);
+    if (rc != 0)
+        return rc;
     driver->raft = raft;
     driver->owner = owner;
-    driver->extension =
-        (struct zn_extension){on_execute, on_query, on_turn, may_hand_over, describe, driver};
+    driver->extension = (struct zn_extension){on_execute, on_query,      on_applied, admits,
+                                              on_turn,    may_hand_over, describe,   driver};
     zn_log_extend(raft, &driver->extension);
     return 0;
 }
@@ -414,6 +443,13 @@ void zn_service_driver_start_work(struct zn_service_driver *driver)
             signal_loop(driver);
     }
     zn_mutex_unlock(&driver->lock);
+}
+
+void zn_service_driver_report(struct zn_service_driver *driver, struct zn_rollout_report *report)
+{
+    *report = (struct zn_rollout_report){.standing = ZN_STANDING_STARTING};
+    if (driver->rollout)
+        zn_rollout_driver_report(driver->rollout, report);
 }
 
 bool zn_service_driver_take_order(struct zn_service_driver *driver, bool waits,
@@ -439,6 +475,7 @@ void zn_service_driver_finish(struct zn_service_driver *driver, uint64_t number,
 
 void zn_service_driver_begin_stop(struct zn_service_driver *driver)
 {
+    driver->is_closing = true;
     zn_mutex_lock(&driver->lock);
     zn_scheduler_begin_close(&driver->scheduler);
     if (driver->raft && !driver->is_detached && zn_node_has_thread(driver->raft->actor->node))
@@ -465,6 +502,8 @@ void zn_service_driver_detach(struct zn_service_driver *driver)
     driver->is_detached = driver->is_stopped = true;
     zn_cond_broadcast(&driver->changed);
     zn_mutex_unlock(&driver->lock);
+    if (driver->rollout)
+        zn_rollout_driver_detach(driver->rollout);
 }
 
 void zn_service_driver_close(struct zn_service_driver **opened)
@@ -476,6 +515,7 @@ void zn_service_driver_close(struct zn_service_driver **opened)
         zn_sigterm_release();
     if (driver->sigterm.intercept_us != 0)
         zn_sigterm_restore();
+    zn_rollout_driver_close(&driver->rollout);
     zn_scheduler_close(&driver->scheduler);
     zn_core_close(&driver->core);
     zn_census_free(&driver->census);

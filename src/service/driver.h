@@ -69,7 +69,8 @@ bool zn_service_driver_await_stop(struct zn_service_driver *driver, bool waits);
  * The owner must cancel the attempts that are still running. The scheduler appends no more steps,
  * so without a drain those attempts count as lost, as if the process had died. A job of the
  * rollout is cancelled: its writes fail, and its scans end. The function waits until that job's
- * callback has returned, so the caller must not hold anything that the callback needs. Idempotent. */
+ * callback has returned, so the caller must not hold anything that the callback needs.
+ * Idempotent. */
 void zn_service_driver_detach(struct zn_service_driver *driver);
 /* Call it after the log is closed, when no thread uses the driver. Sets *driver to NULL. */
 void zn_service_driver_close(struct zn_service_driver **driver);

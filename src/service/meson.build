@@ -7,5 +7,6 @@ sources = {
   'open.c': ['cold'],
   'operator.c': ['cold'],
   'pool.c': ['cold'],
+  'rollout_driver.c': [],
   'settings.c': ['cold'],
 }

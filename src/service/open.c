@@ -82,6 +82,11 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
         print_line(service, zmqnet_raft_event_name(event->kind), event->text);
 }
 
+static void on_release_failure(const char *why, void *service)
+{
+    (void)fail(service, ZMQNET_ECONFIG, why);
+}
+
 static void on_node_event(zmqnet_node *node, const struct zmqnet_event *event, void *arg)
 {
     struct service *service = arg;
@@ -230,6 +235,8 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
         rc = open_node(service, node, data_dir, diag);
     if (rc == 0 && options.core)
         rc = zn_task_pool_open(&service->pool, options.core, diag);
+    if (rc == 0 && options.core)
+        zn_task_pool_on_failure(service->pool, on_release_failure, service);
     if (rc == 0)
         rc = open_log(service, log, data_dir, diag);
     if (rc == 0 && options.core)

@@ -23,6 +23,10 @@ struct runner {
 };
 
 struct zn_task_pool {
+    struct zmqnet_migration *migrations;
+    struct zmqnet_diag migration_diag;
+    void (*fail)(const char *why, void *arg);
+    void *fail_arg;
     struct zn_service_driver *driver;
     zn_task_function **functions; /* by number */
     zn_task_caller *caller;       /* may be NULL */
@@ -163,6 +167,63 @@ static void take_orders(void *arg)
     zn_mutex_unlock(&pool->lock);
 }
 
+/* ---- migrations ---- */
+
+static int migrate(zmqnet_txn *txn, uint32_t version, struct zn_slice *out, void *arg)
+{
+    struct zn_task_pool *pool = arg;
+    const struct zn_release *release = zn_service_driver_release(pool->driver);
+    struct zmqnet_diag *diag = &pool->migration_diag;
+    *diag = (struct zmqnet_diag){0};
+    int code = pool->migrations[version - pool->migrations[0].version].run(txn, diag, release->arg);
+    diag->text[sizeof diag->text - 1] = '\0';
+    if (code != 0 && !diag->text[0])
+        snprintf(diag->text, sizeof diag->text, "it returned %d", code);
+    *out = zn_slice_of(diag->text);
+    return code;
+}
+
+static int describe_release(struct zn_task_pool *pool, const struct zmqnet_core_options *options,
+                            struct zmqnet_diag *diag)
+{
+    const struct zmqnet_migration *given = options->migrations;
+    size_t n = options->migrations_n;
+    for (size_t i = 0; i < n; i++)
+        if (!given || !given[i].run || given[i].version < 2 ||
+            given[i].version != given[0].version + i)
+            return zn_error_set(diag, ZMQNET_EINVAL,
+                                "each migration needs `run`, and their versions must be at least "
+                                "2, and must ascend without gaps");
+    pool->migrations = calloc(n + 1, sizeof *given);
+    if (!pool->migrations)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    if (n > 0)
+        memcpy(pool->migrations, given, n * sizeof *given);
+    const struct zn_release_options release = {
+        .version = n > 0 ? given[n - 1].version : 1,
+        .oldest_version = n > 0 ? given[0].version - 1 : 1,
+        .id = zn_slice_of(options->release ? options->release : ""),
+        .skips_backup = options->skips_upgrade_backup,
+        .migrate = migrate,
+        .arg = pool,
+    };
+    return zn_release_describe(zn_service_driver_release(pool->driver), &release, diag);
+}
+
+static void fail(const char *why, void *arg)
+{
+    struct zn_task_pool *pool = arg;
+    if (pool->fail)
+        pool->fail(why, pool->fail_arg);
+}
+
+void zn_task_pool_on_failure(struct zn_task_pool *pool, void (*on_failure)(const char *, void *),
+                             void *arg)
+{
+    pool->fail = on_failure;
+    pool->fail_arg = arg;
+}
+
 /* ---- opening and closing ---- */
 
 int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_options *options,
@@ -189,7 +250,7 @@ int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_opt
                                 "the interval of \"%.80s\" must be from 10 ms to 10 years",
                                 function->name);
     }
-    return 0;
+    return describe_release(pool, options, diag);
 }
 
 struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool) { return pool->driver; }
@@ -203,7 +264,8 @@ int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_pa
                         struct zmqnet_diag *diag)
 {
     pool->raft = raft;
-    const struct zn_service_owner owner = {take_orders, pool, is_paused};
+    const struct zn_service_owner owner = {
+        .wake = take_orders, .arg = pool, .is_paused = is_paused, .fail = fail};
     int rc = zn_service_driver_attach(pool->driver, raft, owner, diag);
     if (rc == 0)
         zn_service_driver_start_work(pool->driver);
@@ -245,6 +307,7 @@ void zn_task_pool_close(struct zn_task_pool **opened)
     }
     zn_service_driver_close(&pool->driver);
     pthread_mutex_destroy(&pool->lock);
+    free(pool->migrations);
     free(pool->functions);
     free(pool);
     *opened = NULL;

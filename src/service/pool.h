@@ -28,4 +28,8 @@ void zn_task_pool_stop(struct zn_task_pool *pool);
 /* Call it after the log is closed. Does nothing if *pool is NULL. */
 void zn_task_pool_close(struct zn_task_pool **pool);
 
+/* Sets the `fail` of struct zn_service_owner. Call it before the node runs. */
+void zn_task_pool_on_failure(struct zn_task_pool *pool, void (*on_failure)(const char *, void *),
+                             void *arg);
+
 #endif

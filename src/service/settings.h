@@ -9,6 +9,7 @@
  *   open.c       opens, runs and closes a service in C
  *   pool.c       the threads that run the tasks of a service in C
  *   driver.c     connects the service core (core/) to a log
+ *   rollout_driver.c  the part of the driver that upgrades the service
  *   settings.c   the defaults and the environment variables
  *   directory.c  the directory of a service, and the peers file of a sole replica
  *   operator.c   sends the requests of the tools to a service

@@ -7,6 +7,7 @@
 #ifndef ZN_LOG_ACTOR_EXTENSION_H
 #define ZN_LOG_ACTOR_EXTENSION_H
 
+#include "log/protocols/roster.h"
 #include "zmqnet_raft.h"
 
 #define ZN_NO_EXTENSION_TEXT                                                                       \
@@ -23,6 +24,20 @@ struct zn_extension_facts {
     uint64_t clock_us, time_us;
     bool keeps_state;
     bool is_stopping; /* a clean stop is announced, or the log has stopped */
+    bool is_caught_up;
+    bool does_leader_execute; /* another replica leads, and reports the preference 0 */
+    uint64_t log_id;          /* 0 until the replica belongs to a log */
+    uint64_t records_bytes_max;
+    const struct zn_roster *roster;
+};
+
+/* What the extension tells the log. It keeps its value between turns. */
+struct zn_extension_state {
+    int32_t preference; /* as in struct zn_health_report */
+    bool is_ready;      /* otherwise the replica is not ready */
+    /* The term in which this replica leads, and the program's code may run; or 0. The program
+     * learns only of such a leadership. */
+    uint64_t executing_term;
 };
 
 struct zn_extension {
@@ -31,11 +46,16 @@ struct zn_extension {
                    size_t *reply_bytes, void *arg);
     int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);
+    /* These run like the program's callbacks. `observe` is called after entries were applied, or a
+     * snapshot was loaded. `admits` returns whether the program may read the records. */
+    void (*observe)(zmqnet_txn *txn, uint64_t index, uint64_t term, void *arg);
+    bool (*admits)(zmqnet_txn *txn, void *arg);
 
     /* The remaining functions run in the loop, and must not block. */
 
     /* Returns the time at which the extension needs its next turn, or UINT64_MAX. */
-    uint64_t (*turn)(const struct zn_extension_facts *facts, void *arg);
+    uint64_t (*turn)(const struct zn_extension_facts *facts, struct zn_extension_state *state,
+                     void *arg);
     /* The leader asks before a planned transfer, and repeats the question several times a second
      * until the answer is true. A transfer that a fault causes does not ask. */
     bool (*may_hand_over)(uint64_t now_us, void *arg);

@@ -69,6 +69,20 @@ int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
 
 /* ---- reads ---- */
 
+/* A read of a service that uses the core. It fails if the release cannot run on the records. */
+struct guarded_read {
+    zmqnet_raft *raft;
+    zmqnet_raft_reader *reader;
+    void *arg;
+};
+
+static void on_guarded_read(int status, void *arg)
+{
+    const struct guarded_read read = *(struct guarded_read *)arg;
+    free(arg);
+    read.reader(status == 0 && !zmqnet_raft_txn(read.raft) ? ZMQNET_EAPPLY : status, read.arg);
+}
+
 static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
                       zmqnet_raft_reader *reader, void *arg, enum zn_completion_kind kind)
 {
@@ -78,7 +92,16 @@ static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
         return rc;
     if (own.known_hash != 0 || own.key || !raft->group)
         return ZMQNET_EINVAL;
-    return zn_reads_start(raft->calls, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
+    if (!raft->actor->extension)
+        return zn_reads_start(raft->calls, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
+    struct guarded_read *read = malloc(sizeof *read);
+    if (!read)
+        return ZMQNET_ENOMEM;
+    *read = (struct guarded_read){raft, reader, arg};
+    rc = zn_reads_start(raft->calls, own.timeout_ms, on_guarded_read, read, kind, ZN_NO_CHARGE);
+    if (rc != 0)
+        free(read);
+    return rc;
 }
 
 int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
@@ -89,7 +112,9 @@ int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *cal
 
 zmqnet_txn *zmqnet_raft_txn(zmqnet_raft *raft)
 {
-    return raft->group ? zn_group_txn(raft->group) : NULL;
+    const struct zn_extension *extension = raft->actor->extension;
+    zmqnet_txn *txn = zn_log_txn(raft);
+    return txn && extension && !extension->admits(txn, extension->arg) ? NULL : txn;
 }
 
 struct blocking_read {

@@ -369,6 +369,20 @@ static void apply_tail(struct zn_applier *applier)
              announce(applier, "apply"));
 }
 
+static void show_extension(struct zn_applier *applier)
+{
+    const struct zn_applier_run *run = &applier->run;
+    const struct zn_extension *extension = applier->actor->extension;
+    struct zn_state_machine *machine = &applier->machine;
+    bool has_loaded =
+        (run->plan.kind == ZN_RUN_LOAD_SNAPSHOT || run->plan.kind == ZN_RUN_APPLY_TAIL) &&
+        run->rc == 0 && !zn_state_machine_has_tail(machine);
+    bool has_applied = run->plan.kind == ZN_RUN_CALLBACKS && run->applied_n > 0;
+    if (extension && (has_loaded || has_applied))
+        extension->observe(&machine->records.view, applied_index(applier), machine->applied_term,
+                           extension->arg);
+}
+
 static void do_run(struct zn_applier *applier)
 {
     struct zn_applier_run *run = &applier->run;
@@ -391,6 +405,7 @@ static void do_run(struct zn_applier *applier)
                                                 applier->actor->options->arg);
         break;
     }
+    show_extension(applier);
     zn_actor_leave_callback(&frame);
     atomic_store_explicit(&applier->callback_us, 0, memory_order_relaxed);
 }

@@ -46,6 +46,7 @@ void zn_round_clear(struct zn_round *round)
         zn_raft_command_drop(&round->entries[--round->entries_n]);
     round->entries_bytes = 0;
     round->resets_time = false;
+    zn_tree_diff_free(&round->publication);
     atomic_store(&round->next_request, 0);
 }
 
@@ -63,7 +64,7 @@ void zn_round_shrink(struct zn_round *round)
 
 const struct zn_round_request *zn_round_take_request(struct zn_round *round)
 {
-    if (round->entries_bytes >= ZN_ROUND_BYTES || round->resets_time)
+    if (round->entries_bytes >= ZN_ROUND_BYTES || round->resets_time || round->publication)
         return NULL;
     uint32_t position = atomic_fetch_add(&round->next_request, 1);
     return position < round->requests_n ? &round->requests[position] : NULL;
@@ -113,6 +114,17 @@ static bool add_transaction(struct zn_round *round, const struct zn_round_reques
         zn_raft_command_drop(&round->entries[--round->entries_n]);
     round->entries_bytes = entries_bytes;
     return false;
+}
+
+bool zn_round_continue(struct zn_round *round, size_t entry_bytes_max)
+{
+    struct zn_effects entry;
+    if (!zn_tree_diff_take_entry(round->publication, entry_bytes_max, &entry) ||
+        !add_entry(round, round->publisher, &entry))
+        return false;
+    if (entry.flags & ZN_EFFECTS_LAST)
+        zn_tree_diff_free(&round->publication);
+    return true;
 }
 
 static struct zn_effects call_execute(struct zn_round *round, struct zn_state_machine *machine,
@@ -167,6 +179,12 @@ int zn_round_execute(struct zn_round *round, struct zn_state_machine *machine,
     machine->is_executing = true;
     struct zn_effects effects = call_execute(round, machine, request, now_us);
     machine->is_executing = false;
+    if (round->txn.publication) {
+        round->publication = round->txn.publication;
+        round->publisher = request;
+        round->txn.publication = NULL;
+        return 0;
+    }
     if (add_transaction(round, request, effects, machine->records.entry_bytes_max))
         return 0;
     /* If the replica stopped instead, the caller's retries would stop the next leaders too. */

@@ -45,6 +45,10 @@ struct zn_round {
     /* The last entry resets the log's time to clock_us. No request may follow it in this round,
      * because that request would still see the old time. */
     bool resets_time;
+    /* The last request publishes a migration, whose remaining entries are encoded only when the log
+     * has room for them. NULL if no entries remain. */
+    struct zn_tree_diff *publication;
+    const struct zn_round_request *publisher;
 };
 
 /* ---- in the loop ---- */
@@ -55,6 +59,8 @@ bool zn_round_add(struct zn_round *round, struct zn_round_request request);
  * begun are the first ones of the round, and each of them gets its entries. Call it once for each
  * round, while the round runs or afterwards. */
 uint32_t zn_round_cut(struct zn_round *round);
+/* After the run: adds the next entry of the publication. Returns false if memory is short. */
+bool zn_round_continue(struct zn_round *round, size_t entry_bytes_max);
 /* After the run: drops the requests and the entries. */
 void zn_round_clear(struct zn_round *round);
 /* Frees the memory of an empty round. */

@@ -212,6 +212,17 @@ static void run_attempt(void *arg)
     zn_fs_close(&rotation.directory_fd);
 }
 
+int zn_backup_schedule_take(struct zn_backup_schedule *schedule,
+                            const struct zn_backup_facts *facts, struct zmqnet_diag *diag)
+{
+    struct attempt *attempt = &schedule->attempt;
+    schedule->needed_bytes = facts->needed_bytes;
+    *attempt = (struct attempt){.log_id = facts->log_id, .applied_index = facts->applied_index};
+    run_attempt(schedule);
+    *diag = attempt->name[0] ? (struct zmqnet_diag){0} : attempt->diag;
+    return diag->code;
+}
+
 /* ---- in the loop ---- */
 
 static void note_failure(struct zn_backup_schedule *schedule, const char *text, uint64_t now_us)

@@ -47,6 +47,12 @@ struct zn_backup_facts {
 void zn_backup_schedule_tick(struct zn_backup_schedule *schedule,
                              const struct zn_backup_facts *facts);
 
+/* Takes one backup in the calling thread, and removes the files that it makes unnecessary. It is
+ * for a schedule that gets no ticks. Blocks. Returns 0 once the backup is durable, or else the code
+ * of `diag`. */
+int zn_backup_schedule_take(struct zn_backup_schedule *schedule,
+                            const struct zn_backup_facts *facts, struct zmqnet_diag *diag);
+
 /* Sets `backup_index` and `backup_overdue`. Any thread. */
 void zn_backup_schedule_describe(const struct zn_backup_schedule *schedule,
                                  struct zmqnet_raft_status *status);

@@ -19,7 +19,9 @@ void zn_apply_driver_publish_leadership(struct zn_group *group)
 {
     if (!group->options.on_leadership)
         return;
-    atomic_store(&group->applier.leader_term, zn_apply_driver_leader_term(group));
+    uint64_t term = zn_apply_driver_leader_term(group);
+    bool may_run = !group->actor.extension || group->extension_state.executing_term == term;
+    atomic_store(&group->applier.leader_term, may_run ? term : 0);
 }
 
 uint64_t zn_apply_driver_leader_term(const struct zn_group *group)

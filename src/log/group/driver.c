@@ -398,6 +398,14 @@ static void release_gates(struct zn_group *group)
         zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
 }
 
+static bool does_leader_execute(const struct zn_group *group)
+{
+    if (group->leader == ZN_NO_SLOT || group->leader == group->roster.self)
+        return false;
+    return zn_health_peer_report(&group->health, &group->roster, group->leader, group->actor.now_us)
+               .preference == 0;
+}
+
 /* Returns the time at which the extension needs another turn. */
 static uint64_t turn_extension(struct zn_group *group)
 {
@@ -415,8 +423,22 @@ static uint64_t turn_extension(struct zn_group *group)
         .time_us = time_us > clock_us ? time_us : clock_us,
         .keeps_state = is_running && zn_group_keeps_state(group),
         .is_stopping = group->shutdown.is_announced || zn_group_is_stopped(group),
+        .is_caught_up = is_running && group->health.state == ZN_HEALTH_CAUGHT_UP &&
+                        zn_group_state_error(group) == 0 &&
+                        !zn_divergence_is_replaying(&group->divergence),
+        .does_leader_execute = does_leader_execute(group),
+        .log_id = group->bootstrap.durable.identity.log_id,
+        .records_bytes_max = group->limits.records_quota->bytes_max,
+        .roster = &group->roster,
     };
-    return extension->turn(&facts, extension->arg);
+    struct zn_extension_state *state = &group->extension_state;
+    const struct zn_extension_state before = *state;
+    uint64_t next_us = extension->turn(&facts, state, extension->arg);
+    if (state->preference == before.preference && state->is_ready == before.is_ready &&
+        state->executing_term == before.executing_term)
+        return next_us;
+    zn_group_request_housekeeping(group);
+    return group->actor.now_us;
 }
 
 static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_more)

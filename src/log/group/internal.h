@@ -225,6 +225,7 @@ struct zn_round_driver {
     /* zn_round_cut() has stopped further requests of this round from beginning. */
     bool is_cut;
     uint32_t appended_n;
+    uint64_t progress_us; /* when the round was executed, or its last entry was appended */
     uint64_t executed_us; /* when the last round was executed; 0 once its entries are applied */
     uint64_t commit_us;   /* the last measured time from executing a round to applying it */
     /* If the last round was cut while it waited for the log's runner, and so executed nothing: the
@@ -462,6 +463,7 @@ struct zn_group {
     /* The following parts are large, and most turns read only a small piece of each. */
     struct zn_divergence divergence;
     struct zn_health health;
+    struct zn_extension_state extension_state;
     struct zn_admission_driver admission_driver;
     struct zn_outbox outbox;
     struct zn_membership membership;

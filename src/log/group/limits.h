@@ -26,6 +26,8 @@
 #define ZN_ROUND_SLICE_MAX_US (50 * ZN_MS)
 /* The maximum number of uncommitted entries that a large, staged transaction may have. */
 #define ZN_STAGED_IN_FLIGHT_MAX 8
+/* For how long the publication of a migration may wait for room in the log. */
+#define ZN_PUBLICATION_STALL_US (60 * ZN_SECOND)
 /* The maximum size of the unapplied entries in a leaderless backup. It is more than a follower
  * keeps in memory. */
 #define ZN_RAFT_BACKUP_TAIL_BYTES_MAX (768u << 20)

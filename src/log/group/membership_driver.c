@@ -234,6 +234,10 @@ static void gather_facts(const struct zn_group *group, struct zn_membership_fact
     facts->may_need_rollback = !zn_divergence_is_unanimous(&group->divergence, &group->roster);
     compare_files(group, facts->has_same_file);
     zn_group_progress(group, facts->progress);
+    for (int slot = 0; slot < group->roster.n; slot++)
+        facts->preference[slot] =
+            zn_health_peer_report(&group->health, &group->roster, slot, facts->now_us).preference;
+    facts->preference[group->roster.self] = group->extension_state.preference;
 }
 
 void zn_membership_driver_reconcile(struct zn_group *group)

@@ -85,6 +85,7 @@ void zn_round_driver_executed(struct zn_group *group, const struct zn_applier_ru
     driver->wasted_us = driver->is_cut && run->executed_n == 0 ? run->waited_us : 0;
     zn_admission_driver_cut_round(group);
     driver->state = ZN_ROUND_APPENDING;
+    driver->progress_us = group->actor.now_us;
     if (run->executed_n > 0) {
         driver->executed_us = group->actor.now_us;
         zn_admission_time_execute(&group->admission_driver.queue, run->executed_n, run->apply_us);
@@ -113,7 +114,28 @@ static bool has_room(const struct zn_group *group, const struct zn_raft_command 
     bool is_staged = entry->id.seq == 0;
     if (is_staged && last_index - zn_raft_commit_index(group->raft) >= ZN_STAGED_IN_FLIGHT_MAX)
         return false;
+    /* The entries of a migration can be as large as the store, so they must not pile up
+     * unapplied. */
+    if (driver->round.publication &&
+        last_index - zn_group_applied_index(group) >= 2 * ZN_STAGED_IN_FLIGHT_MAX)
+        return false;
     return group->actor.now_us >= zn_throttle_next_us(&group->admission_driver.throttle);
+}
+
+/* Rule 9. Returns false if the round has ended. */
+static bool continue_publication(struct zn_group *group)
+{
+    struct zn_round_driver *driver = &group->round_driver;
+    struct zn_round *round = &driver->round;
+    if (!round->publication)
+        return true;
+    bool is_stalled = group->actor.now_us > driver->progress_us + ZN_PUBLICATION_STALL_US;
+    if (!is_stalled && (driver->appended_n < round->entries_n ||
+                        zn_round_continue(round, group->applier.machine.records.entry_bytes_max)))
+        return true;
+    zn_raft_step_down(group->raft, group->actor.now_us);
+    end_round(group);
+    return false;
 }
 
 void zn_round_driver_append(struct zn_group *group)
@@ -130,7 +152,9 @@ void zn_round_driver_append(struct zn_group *group)
         return;
     }
     uint64_t room_bytes = zn_room_of_majority(group);
-    for (; driver->appended_n < round->entries_n; driver->appended_n++) {
+    for (; driver->appended_n < round->entries_n || round->publication; driver->appended_n++) {
+        if (!continue_publication(group))
+            return;
         struct zn_raft_command **entry = &round->entries[driver->appended_n];
         bool is_reset = round->resets_time && driver->appended_n + 1 == round->entries_n;
         uint64_t time_us = is_reset ? round->clock_us : round->time_us;
@@ -140,6 +164,7 @@ void zn_round_driver_append(struct zn_group *group)
             return;
         zn_throttle_appended(&group->admission_driver.throttle, group->actor.now_us);
         zn_raft_command_drop(entry);
+        driver->progress_us = group->actor.now_us;
     }
     end_round(group);
 }

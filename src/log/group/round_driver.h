@@ -24,6 +24,9 @@
  *   8. Changes of the configuration wait for the end of a round. By rule 7, they would otherwise
  *      undo the work of a slow transaction. For the same reason, the leader does not resign for a
  *      slow disk during a round.
+ *   9. The entries of a migration are encoded one at a time, while they are appended. If the log
+ *      has no room for them for a long time, as on full disks, the leader steps down. Only a new
+ *      term can end a round early, and it lets the previous release serve again.
  */
 #ifndef ZN_LOG_GROUP_ROUND_DRIVER_H
 #define ZN_LOG_GROUP_ROUND_DRIVER_H

@@ -95,6 +95,8 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .is_disk_slow = error == ETIMEDOUT,
         .is_left_behind =
             is_disk_failing && !zn_group_is_leader(group) && is_another_disk_ahead(group),
+        .is_release_unready = group->actor.extension && !group->extension_state.is_ready,
+        .preference = group->extension_state.preference,
     };
 }
 

@@ -180,6 +180,13 @@ void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg)
     raft->log->runner = (struct zn_runner_hook){runner, arg};
 }
 
+zmqnet_txn *zn_log_txn(zmqnet_raft *raft) { return raft->group ? zn_group_txn(raft->group) : NULL; }
+
+uint64_t zn_log_needed_bytes(const zmqnet_raft *raft)
+{
+    return zn_logstore_needed_bytes(raft->actor->store);
+}
+
 void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension)
 {
     assert(!zn_node_runs(raft->actor->node));

@@ -57,6 +57,10 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
 /* Gives the log and all of its shards a runner (log/actor/runner.h). Call it after
  * zmqnet_raft_open(), and before the node runs. `arg` must stay valid until the log is closed. */
 void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg);
+/* Like zmqnet_raft_txn(), but also if the program's release cannot run on the records. */
+zmqnet_txn *zn_log_txn(zmqnet_raft *raft);
+/* Returns the free space that the data directory needs. Only the loop may call it. */
+uint64_t zn_log_needed_bytes(const zmqnet_raft *raft);
 /* Extends a transactional log without shards. Call it before the node runs. The extension must stay
  * valid until the log is closed. */
 void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension);

@@ -49,10 +49,13 @@ static bool is_any_member_fitter(const struct zn_health *health, const struct zn
                                  uint64_t now_us)
 {
     const struct zn_health_report own = {.backlog_us = health->backlog.estimate_us};
-    for (int slot = 0; slot < roster->n; slot++)
+    for (int slot = 0; slot < roster->n; slot++) {
+        struct zn_health_report other = zn_health_peer_report(health, roster, slot, now_us);
+        other.preference = 0; /* only the speed matters here */
         if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER &&
-            zn_health_report_is_worse(own, zn_health_peer_report(health, roster, slot, now_us)))
+            zn_health_report_is_worse(own, other))
             return true;
+    }
     return false;
 }
 
@@ -135,7 +138,9 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
         return ZN_UNREADY_NO_LEADER;
     if (facts->is_replaying)
         return ZN_UNREADY_BEHIND;
-    return health->state == ZN_HEALTH_CAUGHT_UP ? ZN_READY : ZN_UNREADY_BEHIND;
+    if (health->state != ZN_HEALTH_CAUGHT_UP)
+        return ZN_UNREADY_BEHIND;
+    return facts->is_release_unready ? ZN_UNREADY_RELEASE : ZN_READY;
 }
 
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)
@@ -150,7 +155,8 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
 struct zn_health_report zn_health_own_report(const struct zn_health *health,
                                              const struct zn_health_facts *facts)
 {
-    struct zn_health_report health_report = {.backlog_us = health->backlog.estimate_us};
+    struct zn_health_report health_report = {.backlog_us = health->backlog.estimate_us,
+                                             .preference = facts->preference};
     health_report.is_impaired = facts->is_stopped || facts->is_stopping || facts->is_diverged ||
                                 facts->cannot_apply || facts->is_stuck ||
                                 (facts->is_disk_failing && !facts->is_disk_slow);
@@ -161,11 +167,12 @@ struct zn_health_report zn_health_own_report(const struct zn_health *health,
 
 bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own, uint64_t now_us)
 {
-    bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US;
+    bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US || own.preference != 0;
     /* Report a recovery at once: the leader may be the next to restart, and needs a successor. */
     bool is_due = is_unfit ? now_us >= health->next_report_us : health->was_unfit;
-    if (!is_due)
+    if (!is_due && own.preference == health->reported_preference)
         return false;
+    health->reported_preference = own.preference;
     health->was_unfit = is_unfit;
     health->next_report_us = now_us + ZN_RAFT_REPORT_US;
     return true;
@@ -185,8 +192,10 @@ struct zn_health_report zn_health_peer_report(const struct zn_health *health,
     struct zn_health_report health_report = {0};
     if (now_us < health->reports[slot].until_us)
         health_report = health->reports[slot].health_report;
-    if (!roster->replicas[slot].is_up)
+    if (!roster->replicas[slot].is_up) {
         health_report.backlog_us = UINT64_MAX;
+        health_report.preference = INT32_MIN;
+    }
     return health_report;
 }
 

@@ -58,6 +58,7 @@ struct zn_health {
     struct zn_backlog backlog;
     uint64_t next_report_us;
     bool was_unfit; /* this replica's last report said that it was unfit */
+    int32_t reported_preference;
     struct {
         struct zn_health_report health_report;
         uint64_t until_us;
@@ -81,6 +82,8 @@ struct zn_health_facts {
     bool is_disk_slow;
     /* A follower's disk is failing, and another disk has entries that are not applied here. */
     bool is_left_behind;
+    bool is_release_unready; /* the service core says so */
+    int32_t preference;
 };
 
 void zn_health_init(struct zn_health *health);
@@ -101,6 +104,7 @@ void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
     X(STUCK, "a callback has not returned")                                                        \
     X(NO_LEADER, "it does not know of a leader")                                                   \
     X(BEHIND, "it has not caught up")                                                              \
+    X(RELEASE, "its release cannot run on the data")                                               \
     X(SHARDS_STARTING, "some of its shards are not working yet")                                   \
     X(SHARDS_UNAVAILABLE, "it can neither serve nor forward the calls for most shards")
 

@@ -181,6 +181,22 @@ static int find_preferred_leader(const struct zn_membership_facts *facts)
     return best == roster->self ? ZN_NO_SLOT : best;
 }
 
+/* Returns the member whose release should lead instead of this replica's, or ZN_NO_SLOT. */
+static int find_preferred_release(const struct zn_membership_facts *facts)
+{
+    const struct zn_roster *roster = facts->roster;
+    int best = roster->self;
+    for (int slot = 0; slot < roster->n; slot++) {
+        if (facts->preference[slot] <= facts->preference[best])
+            continue;
+        const struct zn_plan_replica replica = describe(facts, slot, false);
+        if (replica.role == ZMQNET_ROLE_MEMBER && replica.is_up && replica.is_caught_up &&
+            !facts->progress[slot].is_impaired)
+            best = slot;
+    }
+    return best == roster->self ? ZN_NO_SLOT : best;
+}
+
 /* ---- steps ---- */
 
 bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us)
@@ -188,14 +204,16 @@ bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint
     if (now_us < membership->next_step_us)
         return false;
     membership->next_step_us = now_us + ZN_RAFT_HEARTBEAT_US;
-    if (!is_leader)
+    if (!is_leader) {
         membership->next_preference_us = now_us + PREFERENCE_DELAY_US;
+        membership->next_upgrade_transfer_us = 0;
+    }
     return is_leader;
 }
 
 void zn_membership_allow_transfer(struct zn_membership *membership)
 {
-    membership->next_preference_us = 0;
+    membership->next_preference_us = membership->next_upgrade_transfer_us = 0;
 }
 
 struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
@@ -213,6 +231,13 @@ struct zn_membership_actions zn_membership_step(struct zn_membership *membership
     if (may_transfer && facts->now_us >= membership->next_preference_us) {
         actions.transfer_to = find_preferred_leader(facts);
         membership->next_preference_us = facts->now_us + PREFERENCE_DELAY_US;
+    }
+    int release = find_preferred_release(facts);
+    if (release != ZN_NO_SLOT && facts->now_us >= membership->next_upgrade_transfer_us) {
+        ZN_SOMETIMES(true, "the leadership moves to a member with a better release");
+        actions.transfer_to = release;
+        /* A transfer blocks proposals, so one that fails must not be repeated at once. */
+        membership->next_upgrade_transfer_us = facts->now_us + 2 * ZN_RAFT_ELECTION_US;
     }
 
     if (step.what == ZMQNET_CHANGE_BEGUN)

@@ -18,7 +18,8 @@
  *      may come back, for example if a disk was not mounted, and by then the leader must know who
  *      else is up. Also, no healthy member is removed while all remaining members are impaired.
  *   4. In the state COMPLETE, or when the file drops the leader, leadership is transferred to the
- *      preferred member. A node's only log has no preference, unless the file sets `lead`.
+ *      preferred member. A node's only log has no preference, unless the file sets `lead`. During
+ *      the upgrade of a service, the preferences in the health reports come first, in any state.
  *
  * The following rules apply at every replica:
  *
@@ -45,6 +46,7 @@ struct zn_membership {
     uint64_t next_step_us;
     /* The earliest time at which leadership may be transferred to the preferred member (rule 4). */
     uint64_t next_preference_us;
+    uint64_t next_upgrade_transfer_us;          /* the same for a member with a higher preference */
     uint64_t learner_since_us[ZN_REPLICAS_MAX]; /* when this leader added the learner, or 0 */
     /* The time since which the leader has missed a peers file that drops it (rule 7), or 0 if that
      * is not the case. */
@@ -66,6 +68,7 @@ struct zn_membership_facts {
     bool may_need_rollback;
     bool is_only_log; /* the node runs no other log or shard, so there is no load to spread */
     bool has_same_file[ZN_REPLICAS_MAX];
+    int32_t preference[ZN_REPLICAS_MAX]; /* from the health reports */
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
 

@@ -86,7 +86,7 @@ static size_t fixed_bytes(enum zn_protocol_message_type type)
     case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
-    case ZN_PROTOCOL_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT: return 3 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_QUIESCE: return 2 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_ROOM: return 2 * WORD_BYTES;
     case ZN_PROTOCOL_MSG_SHARD_REPORT:
@@ -349,6 +349,7 @@ void zn_protocol_message_encode(uint8_t *at, const struct zn_protocol_message *m
     case ZN_PROTOCOL_MSG_HEALTH_REPORT:
         put(&at, m->health_report.is_impaired);
         put(&at, m->health_report.backlog_us);
+        put(&at, (uint32_t)m->health_report.preference);
         break;
     case ZN_PROTOCOL_MSG_QUIESCE:
         put(&at, m->quiesce.term);
@@ -495,6 +496,7 @@ bool zn_protocol_message_decode(struct zn_reader in, enum zn_protocol_message_ty
     case ZN_PROTOCOL_MSG_HEALTH_REPORT:
         m->health_report.is_impaired = get(&in) != 0;
         m->health_report.backlog_us = get(&in);
+        m->health_report.preference = (int32_t)(uint32_t)get(&in);
         return true;
     case ZN_PROTOCOL_MSG_QUIESCE:
         m->quiesce.term = get(&in);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "service/core/core.h"
 
+#include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/le64.h"
 #include "base/simulation.h"
@@ -11,6 +13,10 @@
 
 #define MALFORMED 400
 #define KEY_REUSED_TEXT "this key was used for another command or other arguments"
+#define RESULT_GONE_TEXT                                                                           \
+    "the call with this key was already applied, but its result is unavailable, because the "      \
+    "command has changed since then"
+#define SCHEMA_QUERY "{\"schema\""
 #define CHAIN_TEXT "it has set its next timer, and has then refused: "
 
 int zn_core_open(struct zn_core *core, const struct zmqnet_function *functions, size_t functions_n,
@@ -84,29 +90,39 @@ static struct zn_slice timer_id(char id[ZN_ITEM_ID_MAX], struct zn_slice key)
     return (struct zn_slice){id, (size_t)(end - id) + key.n};
 }
 
+/* A migration may name a function of an earlier release, which a later migration then converts. */
+bool zn_core_check_work(zmqnet_txn *txn, enum zn_work_kind kind, const char *function,
+                        size_t body_bytes)
+{
+    const char *noun = zn_work_kind_noun(kind);
+    const char *name = function ? function : "";
+    if (txn->draft ? !zn_function_is_name(name)
+                   : !zn_release_find_runnable(&txn->core->release, kind, zn_slice_of(name)))
+        zn_txn_fail(txn, ZMQNET_EINVAL, "a %s names \"%.80s\", which is not a declared %s", noun,
+                    name, kind == ZN_WORK_TASK ? noun : "command");
+    else if (body_bytes > ZN_WORK_BODY_MAX)
+        zn_txn_fail(txn, ZMQNET_ETOOBIG,
+                    "the %s %.80s has %zu bytes of arguments, but the limit is 256 KiB. "
+                    "Store the data in a table, and pass its key",
+                    noun, name, body_bytes);
+    return txn->error == 0;
+}
+
 /* The item needs its id, kind, times and body. */
 static int add_item(struct zn_core *core, const char *name, struct zn_item *item)
 {
     struct zn_core_call *call = &core->call;
     zmqnet_txn *txn = call->work.store.txn;
     const char *noun = zn_work_kind_noun(item->kind);
-    item->function = zn_slice_of(name ? name : "");
+    if (!zn_core_check_work(txn, item->kind, name, item->body.n))
+        return txn->error;
+    item->function = zn_slice_of(name);
     item->state = ZN_ITEM_PENDING;
-    const struct zn_function *function =
-        zn_release_find_runnable(&core->release, item->kind, item->function);
-    if (!function)
-        return zn_txn_fail(txn, ZMQNET_EINVAL, "a %s names \"%.80s\", which is not a declared %s",
-                           noun, item->function.at, item->kind == ZN_WORK_TASK ? noun : "command");
-    if (item->body.n > ZN_WORK_BODY_MAX)
-        return zn_txn_fail(txn, ZMQNET_ETOOBIG,
-                           "the %s %.80s has %zu bytes of arguments, but the limit is 256 KiB. "
-                           "Store the data in a table, and pass its key",
-                           noun, name, item->body.n);
     if (item->due_us > ZN_WORK_TIME_MAX_US)
         return zn_txn_fail(txn, ZMQNET_EINVAL, "the %s %.80s must be due before the year 2255",
                            noun, name);
-    call->continues_chain |=
-        call->authority == ZMQNET_AUTHORITY_TIMER && function == call->function;
+    call->continues_chain |= call->authority == ZMQNET_AUTHORITY_TIMER && call->function &&
+                             zn_slice_is(item->function, call->function->name);
     zn_work_begin(&call->work);
     zn_work_add(&call->work, item);
     zn_work_end(&call->work);
@@ -169,6 +185,11 @@ int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void *body, siz
 
 int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
 {
+    return zmqnet_txn_enter_versioned(txn, name, 0, 0);
+}
+
+int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const char *name, uint32_t version, uint32_t since)
+{
     struct zn_core *core = txn->core;
     struct zn_function *function = core ? zn_release_find(&core->release, zn_slice_of(name)) : NULL;
     if (!function || function->kind == ZMQNET_FUNCTION_TASK)
@@ -179,7 +200,13 @@ int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
     /* Only the packages have an option that opens a periodic command to clients. */
     bool is_internal =
         function->is_internal || (function->is_periodic && !core->release.is_of_package);
-    return is_internal && is_ordinary ? ZMQNET_CODE_INTERNAL : 0;
+    if (is_internal && is_ordinary)
+        return ZMQNET_CODE_INTERNAL;
+    bool is_older = function->since > 1 && version < function->since;
+    bool is_newer = since > core->release.options.version;
+    bool is_misread = (is_older || is_newer) && core->call.authority != ZMQNET_AUTHORITY_TIMER;
+    ZN_SOMETIMES(is_misread, "a call is refused because its function has changed");
+    return is_misread ? ZMQNET_CODE_NOT_YET : 0;
 }
 
 bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
@@ -196,7 +223,13 @@ bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spe
     bool is_known =
         zn_keys_find(&call->work.store, key, &call->first) &&
         !zn_keys_has_expired(&core->release.limits, call->first.time_us, call->work.now_us);
-    if (is_known && zn_fingerprints_match(&call->fingerprints, &call->first.fingerprints)) {
+    /* The arguments may have changed too, so the fingerprints say nothing about an older call. */
+    if (is_known && call->first.code == 0 && call->first.version != 0 && call->function &&
+        call->first.version < call->function->since) {
+        call->first.code = ZMQNET_CODE_RESULT_GONE;
+        call->first.reply = zn_slice_of(RESULT_GONE_TEXT);
+        call->key_state = ZN_KEY_REPEAT;
+    } else if (is_known && zn_fingerprints_match(&call->fingerprints, &call->first.fingerprints)) {
         ZN_SOMETIMES(true, "a call gets the outcome of its idempotency key");
         call->key_state = ZN_KEY_REPEAT;
     } else if (is_known && is_final) {
@@ -218,10 +251,25 @@ bool zmqnet_txn_is_repeat(zmqnet_txn *txn, const struct zmqnet_request *request,
                              (struct zn_slice){request->body, request->body_bytes}, true);
 }
 
+void zn_core_release_replaced(zmqnet_txn *txn) { zn_txn_release_replaced(txn); }
+
+struct zn_deploy zn_core_deploy(struct zn_core *core)
+{
+    return (struct zn_deploy){&core->call.work, &core->manifest, &core->publication, &core->reply};
+}
+
 int zn_core_request(zmqnet_txn *txn, struct zn_slice request, struct zn_slice *reply)
 {
     struct zn_core *core = txn->core;
-    int code = zn_request_answer(&core->call.work, request, true, &core->reply);
+    /* The step that builds an index is still using the manifest. */
+    struct zn_core_manifest *manifest = malloc(sizeof *manifest);
+    struct zn_deploy deploy = zn_core_deploy(core);
+    deploy.manifest = manifest;
+    *reply = (struct zn_slice){0};
+    if (!manifest)
+        return ZMQNET_ENOMEM;
+    int code = zn_request_answer(&deploy, request, true, &core->reply);
+    free(manifest);
     *reply = zn_writer_slice(&core->reply);
     return code == ZN_REQUEST_UNKNOWN ? MALFORMED : code;
 }
@@ -233,8 +281,8 @@ struct result {
     struct zn_slice reply;
 };
 
-static void begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_authority authority,
-                       uint64_t now_us, uint64_t term)
+void zn_core_begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_authority authority,
+                        uint64_t now_us, uint64_t term)
 {
     core->call = (struct zn_core_call){
         .authority = authority,
@@ -401,6 +449,80 @@ static struct result fire(struct zn_core *core, const struct zmqnet_request *ste
     return reply_to_fire(core, ZN_ATTEMPT_DONE, "", (struct zn_slice){0});
 }
 
+/* ---- the gate: code runs only on data of its own version ---- */
+
+/* Returns whether the release may run. Reads the manifest only if it has changed. */
+static bool check_gate(struct zn_core *core, const struct zn_store *store)
+{
+    struct zn_core_gate *gate = &core->gate;
+    const struct zn_slice revision = zn_core_manifest_revision(store);
+    if (revision.n > 0 &&
+        zn_slice_equals(revision, (struct zn_slice){gate->revision, gate->revision_bytes}))
+        return gate->is_open;
+    zn_core_manifest_read(&core->manifest, store);
+    const struct zn_attempts *running = zn_core_manifest_running_attempt(&core->manifest);
+    *gate = (struct zn_core_gate){
+        .revision_bytes = revision.n,
+        .version = core->manifest.version,
+        .is_open = zn_core_manifest_admits(&core->manifest, &core->release),
+        .frozen_term = running ? running->term : 0,
+    };
+    if (revision.n > 0)
+        memcpy(gate->revision, revision.at, revision.n);
+    return gate->is_open;
+}
+
+bool zn_core_admits(struct zn_core *core, zmqnet_txn *txn)
+{
+    const struct zn_store store = zn_core_store(core, txn);
+    return check_gate(core, &store);
+}
+
+static bool is_frozen(const struct zn_core *core)
+{
+    return core->gate.frozen_term != 0 && core->gate.frozen_term == core->call.work.term;
+}
+
+static struct result refuse_at_gate(struct zn_core *core)
+{
+    uint32_t version = core->release.options.version;
+    char text[160] = "the leader's release is starting. Try again later";
+    ZN_SOMETIMES(true, "a call is refused because the leader cannot execute");
+    if (is_frozen(core))
+        snprintf(text, sizeof text,
+                 "the data is being migrated to version %" PRIu32 ". Try again later", version);
+    else if (core->gate.version != 0 && core->gate.version != version)
+        snprintf(text, sizeof text,
+                 "the data has version %" PRIu32 ", but the leader runs a release for version "
+                 "%" PRIu32 ". Try again later",
+                 core->gate.version, version);
+    zn_writer_reset(&core->reply);
+    zn_writer_add(&core->reply, zn_slice_of(text));
+    return (struct result){ZMQNET_CODE_NOT_YET, zn_writer_slice(&core->reply)};
+}
+
+/* Records without a manifest have the version 1. So a later release must write the manifest
+ * together with its first record. */
+static void claim_empty_store(struct zn_core *core)
+{
+    if (core->gate.version != 0 || core->release.options.version == 1)
+        return;
+    const struct zn_deploy deploy = zn_core_deploy(core);
+    zn_core_manifest_read(deploy.manifest, &deploy.work->store);
+    zn_deploy_create(&deploy);
+    core->call.savepoint = zmqnet_txn_savepoint(deploy.work->store.txn);
+}
+
+/* ---- steps ---- */
+
+static struct result run_rollout_step(struct zn_core *core, struct zn_step_head head,
+                                      struct zn_slice in)
+{
+    const struct zn_deploy deploy = zn_core_deploy(core);
+    zn_core_manifest_read(deploy.manifest, &deploy.work->store);
+    return (struct result){zn_deploy_execute(&deploy, head, in), {0}};
+}
+
 static struct result run_step(struct zn_core *core, const struct zmqnet_request *request)
 {
     struct zn_slice in = {request->body, request->body_bytes};
@@ -408,6 +530,11 @@ static struct result run_step(struct zn_core *core, const struct zmqnet_request 
     struct zn_item_claim claim;
     zn_writer_reset(&core->reply);
     bool is_valid = zn_step_take_head(&in, &head);
+    if (is_valid && zn_step_is_of_rollout(head.kind))
+        return run_rollout_step(core, head, in);
+    if (!core->gate.is_open)
+        return refuse_at_gate(core);
+    claim_empty_store(core);
     if (is_valid && head.kind == ZN_STEP_FIRE && zn_step_take_claim(&in, &claim))
         return fire(core, request, &claim);
     if (!is_valid || head.kind == ZN_STEP_FIRE ||
@@ -423,7 +550,8 @@ static struct result run_step(struct zn_core *core, const struct zmqnet_request 
 /* Returns false if the program must answer. The packages have further requests, for imports. */
 static bool answer_operator(struct zn_core *core, struct zn_slice body, struct result *result)
 {
-    result->code = zn_request_answer(&core->call.work, body, false, &core->reply);
+    const struct zn_deploy deploy = zn_core_deploy(core);
+    result->code = zn_request_answer(&deploy, body, false, &core->reply);
     result->reply = zn_writer_slice(&core->reply);
     if (result->code != ZN_REQUEST_UNKNOWN)
         return true;
@@ -436,16 +564,31 @@ int zn_core_execute(struct zn_core *core, const struct zmqnet_request *request, 
 {
     const struct zn_slice body = {request->body, request->body_bytes};
     struct result result;
-    begin_call(core, txn, request->authority, request->time_us, request->term);
-    if (request->authority == ZMQNET_AUTHORITY_TIMER)
+    zn_core_begin_call(core, txn, request->authority, request->time_us, request->term);
+    bool is_open = check_gate(core, &core->call.work.store);
+    /* An operator may have to discard the work that makes a migration fail. */
+    bool is_operator = request->authority == ZMQNET_AUTHORITY_OPERATOR;
+    if (request->authority == ZMQNET_AUTHORITY_TIMER) {
         result = run_step(core, request);
-    else if (request->authority != ZMQNET_AUTHORITY_OPERATOR ||
-             !answer_operator(core, body, &result))
+    } else if (is_operator ? is_frozen(core) : !is_open) {
+        result = refuse_at_gate(core);
+    } else if (!is_operator || !answer_operator(core, body, &result)) {
+        claim_empty_store(core);
         result = run_command(core, request);
+    }
     txn->core = NULL;
     *reply = result.reply.at;
     *reply_bytes = result.reply.n;
     return result.code;
+}
+
+/* A package answers these queries without the program's code. */
+static bool is_for_package(const struct zn_core *core, struct zn_slice body)
+{
+    const struct zn_slice start = zn_slice_of(SCHEMA_QUERY);
+    return core->release.is_of_package &&
+           (core->call.authority == ZMQNET_AUTHORITY_OPERATOR ||
+            (body.n > start.n && memcmp(body.at, start.at, start.n) == 0));
 }
 
 int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64_t now_us,
@@ -453,13 +596,15 @@ int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64
 {
     const struct zn_slice body = {query->body, query->body_bytes};
     struct result result;
-    begin_call(core, query->txn, query->authority, now_us, 0);
+    zn_core_begin_call(core, query->txn, query->authority, now_us, 0);
     if (query->authority == ZMQNET_AUTHORITY_OPERATOR && answer_operator(core, body, &result)) {
         *reply = result.reply.at;
         *reply_bytes = result.reply.n;
         result.code = result.code == ZMQNET_ENOMEM ? ZMQNET_CANNOT_APPLY : result.code;
     } else if (!core->query) {
         result.code = MALFORMED;
+    } else if (!check_gate(core, &core->call.work.store) && !is_for_package(core, body)) {
+        result.code = ZMQNET_CANNOT_APPLY; /* so the client asks another replica */
     } else {
         uint64_t since_us = read_clock_us(core);
         result.code = core->query(query, reply, reply_bytes, core->release.arg);

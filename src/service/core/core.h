@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The service core: timers, tasks, idempotency keys, and the requests of the tools. Services in C,
- * Python and Node.js all use it, and the simulator runs it. It treats the bodies of calls as opaque
- * bytes. This layer is pure. docs/internals/service-core.md explains the design.
+ * The service core: timers, tasks, idempotency keys, upgrades, and the requests of the tools.
+ * Services in C, Python and Node.js all use it, and the simulator runs it. It treats the bodies of
+ * calls as opaque bytes. This layer is pure. docs/internals/service-core.md explains the design.
  *
  * A core stands between a transactional log and the program. It passes each call on to the
  * program's `execute` or `query`, except for the steps of a scheduler and the requests of the
@@ -11,9 +11,13 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   sandbox.c    runs a core and a scheduler on records in memory, for the tests of a service
+ *   rollout.c    decides how a release takes effect at this replica
+ *   migration.c  runs the migrations on a clone of the records
  *   scheduler.c  decides when the leader appends steps, and tracks the attempts in its process
  *   core.c       runs calls and timers; what the program calls during a transaction
  *   requests.c   the requests of the tools
+ *   deploy.c     the steps of a rollout
+ *   manifest.c   the stored version, announcements, indexes and attempts
  *   census.c     counts the stored work
  *   steps.c      the appends of a scheduler: their encoding, and what they do
  *   work.c       the rules: retries, lost attempts, schedules, and a clock that has gone back
@@ -26,8 +30,8 @@
 #ifndef ZN_SERVICE_CORE_CORE_H
 #define ZN_SERVICE_CORE_CORE_H
 
+#include "service/core/deploy.h"
 #include "service/core/keys.h"
-#include "service/core/work.h"
 
 /* The call that the program is running. */
 struct zn_core_call {
@@ -64,6 +68,20 @@ struct zn_core {
     unsigned char secret[16];   /* random, so that the ids of two cores differ */
 
     bool declines_timers; /* a step FIRE gives its timer back. The owner sets it before a step */
+    /* For a step PUBLISH. The owner sets it before the step, and frees it if it is still set. */
+    struct zn_tree_diff *publication;
+
+    /* What the manifest of this revision means for a call. */
+    struct zn_core_gate {
+        char revision[ZN_REVISION_BYTES_MAX];
+        size_t revision_bytes;
+        uint32_t version;     /* of the data */
+        bool is_open;         /* the release may run on the data */
+        uint64_t frozen_term; /* in this term a migration is running, so nothing may write */
+    } gate;
+    struct zn_core_manifest manifest; /* scratch space */
+    /* During a migration, by function: its stored work must still be converted. */
+    bool has_old_work[ZMQNET_FUNCTIONS_MAX];
 
     uint64_t ids_n;
     struct zn_core_call call;
@@ -87,6 +105,18 @@ int zn_core_execute(struct zn_core *core, const struct zmqnet_request *request, 
 int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64_t now_us,
                   const void **reply, size_t *reply_bytes);
 struct zn_store zn_core_store(struct zn_core *core, zmqnet_txn *txn);
+/* Returns whether the program's code may read these records. */
+bool zn_core_admits(struct zn_core *core, zmqnet_txn *txn);
+
+/* ---- for migration.c ---- */
+
+void zn_core_begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_authority authority,
+                        uint64_t now_us, uint64_t term);
+/* For the current call. The manifest has not been read. */
+struct zn_deploy zn_core_deploy(struct zn_core *core);
+/* Fails the transaction, and returns false, unless such a timer or task may be stored. */
+bool zn_core_check_work(zmqnet_txn *txn, enum zn_work_kind kind, const char *function,
+                        size_t body_bytes);
 
 /* ---- for the packages, during `execute` or `query`; zmqnet_service.h has the rest ---- */
 
@@ -102,7 +132,8 @@ bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spe
 
 /* In a migration, a record that has been replaced or deleted stays in memory until the callback
  * returns, because the callback may still point into it. This function frees those records. A
- * package calls it regularly, at a time when it has no such pointer, not even as a scan's cursor. */
+ * package calls it regularly, at a time when it has no such pointer, not even as a scan's
+ * cursor. */
 void zn_core_release_replaced(zmqnet_txn *txn);
 
 /* Answers a request of requests.h. Returns 0, the code of a refusal, or ZMQNET_ENOMEM. *reply is

@@ -25,6 +25,8 @@
  *   END       head  error
  *   PUBLISH   head
  *
+ * Bit i in the flags of TEND ends the back-off of the manifest's i-th release.
+ *
  * An index exists for as long as an announcement or a proposal lists it. A periodic command keeps
  * its next run for as long as an announcement lists it.
  */
@@ -34,17 +36,14 @@
 #include "service/core/manifest.h"
 #include "service/core/steps.h"
 
-/* The flag of TEND: all back-offs end. */
-#define ZN_TEND_ENDS_BACKOFFS 1
-
 static inline bool zn_step_is_of_rollout(uint64_t kind) { return kind >= ZN_STEP_TEND; }
 
 /* What a step works on. The manifest has been read from work->store. */
 struct zn_deploy {
     struct zn_work *work;
-    struct zn_manifest *manifest;
+    struct zn_core_manifest *manifest;
     /* For PUBLISH: the result of the migration, or NULL. The step may take it, and leave NULL. */
-    struct zn_diff **publication;
+    struct zn_tree_diff **publication;
     struct zn_writer *text; /* keeps a text until the manifest is written */
 };
 
@@ -52,6 +51,16 @@ struct zn_deploy {
  * must be sent again later, or ZN_STEP_MALFORMED. */
 #define ZN_STEP_MALFORMED 400
 int zn_deploy_execute(const struct zn_deploy *deploy, struct zn_step_head head, struct zn_slice in);
+
+/* Returns whether a leader with this release can build the indexes of other releases. */
+static inline bool zn_deploy_can_build(const struct zn_core_manifest *manifest,
+                                       const struct zn_release *release)
+{
+    return release->options.build_index && release->options.version == manifest->version;
+}
+
+/* Returns the highest id that an index or an orphaned entry has, or 0. */
+uint32_t zn_deploy_last_index_id(const struct zn_deploy *deploy);
 
 /* Returns the pause after the attempts that have failed or were lost. */
 uint64_t zn_deploy_backoff_us(const struct zn_attempts *attempts,

@@ -65,6 +65,13 @@ bool zn_keys_parse(struct zn_key_outcome *outcome, struct zn_slice key, struct z
         code >= ZMQNET_CODE_FAILED)
         return false;
     outcome->code = (int)code;
+    if (header.n > 0 && header.at[0] == 'v') {
+        uint64_t version;
+        header = zn_slice_after(header, 1);
+        if (!zn_slice_take_field(&header, &version) || version > ZN_DATA_VERSION_MAX)
+            return false;
+        outcome->version = (uint32_t)version;
+    }
     while (header.n > 0) {
         const struct zn_slice digits = zn_slice_take_until(&header, ' ');
         if (digits.n != ZN_FINGERPRINT_DIGITS || fingerprints->n == ZN_FINGERPRINTS_MAX)
@@ -99,6 +106,10 @@ static uint64_t write_outcome(const struct zn_store *store, const struct zn_key_
     zn_writer_reset(out);
     zn_writer_add_field(out, outcome->time_us, 1, ' ');
     zn_writer_add_field(out, (uint64_t)outcome->code, 1, '\0');
+    if (outcome->version != 0) {
+        zn_writer_add(out, zn_slice_of(" v"));
+        zn_writer_add_field(out, outcome->version, 1, '\0');
+    }
     for (uint32_t i = 0; i < outcome->fingerprints.n; i++) {
         zn_writer_add(out, zn_slice_of(" "));
         zn_writer_add(out, (struct zn_slice){outcome->fingerprints.at[i], ZN_FINGERPRINT_DIGITS});
@@ -184,6 +195,22 @@ bool zn_keys_next(const struct zn_store *store, const struct zn_key_outcome *aft
         if (zn_keys_find(store, entry.key, outcome))
             return true;
     return false;
+}
+
+void zn_keys_stamp(const struct zn_store *store, uint32_t version)
+{
+    const uint64_t old_total = read_total(store);
+    uint64_t total = old_total;
+    for (struct entry entry = {0}; next_entry(store, false, &entry);) {
+        struct zn_key_outcome outcome;
+        uint64_t bytes = find(store, entry.key, &outcome);
+        if (bytes == 0 || outcome.version != 0)
+            continue;
+        outcome.version = version;
+        total = minus(total, bytes) + write_outcome(store, &outcome);
+    }
+    if (total != old_total)
+        write_total(store, total);
 }
 
 bool zn_keys_sweep(const struct zn_store *store, uint64_t now_us, uint32_t n)

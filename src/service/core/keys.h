@@ -27,6 +27,9 @@ struct zn_key_outcome {
     struct zn_slice key;
     uint64_t time_us;
     int code;
+    /* The version of the data when the call ran. It is 0 if no function has changed its meaning
+     * since then, so a call never needs to store it. */
+    uint32_t version;
     struct zn_fingerprints fingerprints;
     struct zn_slice reply;
 };
@@ -53,6 +56,9 @@ static inline bool zn_keys_has_expired(const struct zn_core_limits *limits, uint
  * expired by `now_us`, and the oldest keys if a limit is exceeded. */
 void zn_keys_add(const struct zn_store *store, const struct zn_core_limits *limits,
                  const struct zn_key_outcome *outcome, uint64_t now_us);
+/* For a migration that changes the meaning of a function. Gives this version to each outcome that
+ * has none. */
+void zn_keys_stamp(const struct zn_store *store, uint32_t version);
 /* Gives the present time to at most `n` keys from the future. Returns whether more remain. */
 bool zn_keys_sweep(const struct zn_store *store, uint64_t now_us, uint32_t n);
 

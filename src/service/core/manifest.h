@@ -59,7 +59,7 @@ struct zn_attempts {
 };
 
 /* The slices point into a record, a step or a release. */
-struct zn_manifest {
+struct zn_core_manifest {
     bool is_stored;   /* otherwise the store is new, or was written without a manifest */
     uint32_t version; /* of the data. 0: the store is empty, and any release may use it */
     uint64_t schema_hash;
@@ -73,31 +73,33 @@ struct zn_manifest {
 
 /* ---- the records ---- */
 
+#define ZN_REVISION_BYTES_MAX 32
 /* Returns an empty slice if no manifest is stored. */
-struct zn_slice zn_manifest_revision(const struct zn_store *store);
-/* Returns the same version as zn_manifest_read(), without reading the manifest. */
-uint32_t zn_manifest_version(const struct zn_store *store);
-void zn_manifest_read(struct zn_manifest *manifest, const struct zn_store *store);
-void zn_manifest_write(struct zn_manifest *manifest, const struct zn_store *store);
+struct zn_slice zn_core_manifest_revision(const struct zn_store *store);
+/* Returns the same version as zn_core_manifest_read(), without reading the manifest. */
+uint32_t zn_core_manifest_version(const struct zn_store *store);
+void zn_core_manifest_read(struct zn_core_manifest *manifest, const struct zn_store *store);
+void zn_core_manifest_write(struct zn_core_manifest *manifest, const struct zn_store *store);
 /* Stores the schema. The manifest must be written afterwards. */
-void zn_manifest_set_schema(struct zn_manifest *manifest, const struct zn_store *store,
-                            struct zn_slice schema);
+void zn_core_manifest_set_schema(struct zn_core_manifest *manifest, const struct zn_store *store,
+                                 struct zn_slice schema);
 
-void zn_manifest_encode(const struct zn_manifest *manifest, struct zn_writer *out);
+void zn_core_manifest_encode(const struct zn_core_manifest *manifest, struct zn_writer *out);
 /* Returns false if the input is malformed. */
-bool zn_manifest_decode(struct zn_manifest *manifest, struct zn_slice in);
+bool zn_core_manifest_decode(struct zn_core_manifest *manifest, struct zn_slice in);
 
 /* ---- searching: each returns NULL if there is no such element ---- */
 
-struct zn_stored_index *zn_manifest_index(struct zn_manifest *manifest,
-                                          struct zn_slice declaration);
-struct zn_stored_member *zn_manifest_member(struct zn_manifest *manifest, struct zn_slice name);
-struct zn_attempts *zn_manifest_attempts_of(struct zn_manifest *manifest,
-                                            const struct zn_release *release);
-struct zn_attempts *zn_manifest_running_attempt(struct zn_manifest *manifest);
+struct zn_stored_index *zn_core_manifest_index(struct zn_core_manifest *manifest,
+                                               struct zn_slice declaration);
+struct zn_stored_member *zn_core_manifest_member(struct zn_core_manifest *manifest,
+                                                 struct zn_slice name);
+struct zn_attempts *zn_core_manifest_attempts_of(struct zn_core_manifest *manifest,
+                                                 const struct zn_release *release);
+struct zn_attempts *zn_core_manifest_running_attempt(struct zn_core_manifest *manifest);
 
 /* Returns whether the release may run on this data: the data has the release's version, and all
  * indexes of the release are in use. */
-bool zn_manifest_admits(struct zn_manifest *manifest, const struct zn_release *release);
+bool zn_core_manifest_admits(struct zn_core_manifest *manifest, const struct zn_release *release);
 
 #endif

@@ -45,17 +45,18 @@ struct zn_migration {
     /* Any thread may read the progress, and may set draft.is_cancelled. */
     struct zn_draft draft;
     atomic_uint phase, version; /* `version` is the number of the migration that is running */
+    atomic_ullong records_n;    /* before the migration */
 };
 
 /* Runs an attempt on a clone of `records`, and frees `records`. Returns the difference to publish.
  * Returns NULL after a failure, and writes the reason to `why`. */
-struct zn_diff *zn_migration_run(struct zn_migration *migration, struct zn_tree records,
-                                 struct zn_writer *why);
+struct zn_tree_diff *zn_migration_run(struct zn_migration *migration, struct zn_tree records,
+                                      struct zn_writer *why);
 
 /* The result of comparing a release with the stored schema. */
 struct zn_comparison {
-    int code;             /* 0, ZMQNET_CODE_NOT_YET to try again, or else the release is refused */
-    uint64_t schema_hash; /* of the schema that was compared */
+    int code;              /* 0, ZMQNET_CODE_NOT_YET to try again, or else the release is refused */
+    uint64_t schema_hash;  /* of the schema that was compared */
     struct zn_writer text; /* the schema to store, or the reason for the refusal */
 };
 

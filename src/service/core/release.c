@@ -13,7 +13,7 @@
 #define RATE_MAX 1e6
 
 /* A name is a field of a record's header, and a label of a metric. */
-static bool is_name(const char *name)
+bool zn_function_is_name(const char *name)
 {
     size_t n = name ? strlen(name) : 0;
     for (size_t i = 0; i < n; i++)
@@ -26,7 +26,7 @@ static bool is_name(const char *name)
 static const char *check(const struct zmqnet_function *given)
 {
     bool is_task = given->kind == ZMQNET_FUNCTION_TASK;
-    if (!is_name(given->name))
+    if (!zn_function_is_name(given->name))
         return "its name must have 1 to 255 bytes of UTF-8, without spaces, quotes or backslashes";
     if ((unsigned)given->kind > ZMQNET_FUNCTION_TASK)
         return "its kind is unknown";
@@ -52,6 +52,7 @@ static void copy(struct zn_function *function, const struct zmqnet_function *giv
     stpcpy(function->name, given->name);
     function->is_internal = given->is_internal;
     function->attempts = given->attempts > 0 ? given->attempts : ZN_WORK_ATTEMPTS;
+    function->since = given->since;
     function->is_periodic = given->interval_ms != 0;
     if (given->interval_ms != ZN_INTERVAL_OF_PACKAGE)
         function->interval_us = given->interval_ms * ZN_MS;
@@ -67,10 +68,42 @@ static int compare_names(const void *a, const void *b)
     return strcmp((*first)->name, (*second)->name);
 }
 
+/* An announcement is its version, and then its four texts. */
+static bool write_announcement(struct zn_release *release)
+{
+    const struct zn_release_options *options = &release->options;
+    struct zn_writer *out = &release->announcement;
+    zn_writer_reset(out);
+    zn_writer_add_word(out, options->version);
+    zn_writer_add_sized(out, options->id);
+    zn_writer_add_sized(out, options->info);
+    zn_writer_add_word(out, 8 * (uint64_t)options->indexes_n);
+    for (uint32_t i = 0; i < options->indexes_n; i++)
+        zn_writer_add_word(out, zn_slice_hash(options->indexes[i]));
+    for (uint32_t i = 0; i < release->functions_n; i++) {
+        if (release->by_name[i]->is_periodic) {
+            zn_writer_add(out, zn_slice_of(release->by_name[i]->name));
+            zn_writer_add(out, zn_slice_of(" "));
+        }
+    }
+    return !out->has_failed;
+}
+
+bool zn_announcement_decode(struct zn_announcement *announcement, struct zn_slice in)
+{
+    bool is_valid = zn_slice_take_words(&in, &announcement->version, 1) &&
+                    zn_slice_take_sized(&in, &announcement->id) &&
+                    zn_slice_take_sized(&in, &announcement->info) &&
+                    zn_slice_take_sized(&in, &announcement->indexes);
+    announcement->periodic = in;
+    return is_valid;
+}
+
 int zn_release_open(struct zn_release *release, const struct zmqnet_function *functions, size_t n,
                     struct zmqnet_diag *diag)
 {
-    *release = (struct zn_release){.limits = ZN_CORE_LIMITS};
+    *release = (struct zn_release){
+        .options.version = 1, .options.oldest_version = 1, .limits = ZN_CORE_LIMITS};
     if (n > ZMQNET_FUNCTIONS_MAX || (n > 0 && !functions))
         return zn_error_set(diag, ZMQNET_EINVAL, "a service can have at most %d functions",
                             ZMQNET_FUNCTIONS_MAX);
@@ -92,11 +125,74 @@ int zn_release_open(struct zn_release *release, const struct zmqnet_function *fu
         if (compare_names(&release->by_name[i - 1], &release->by_name[i]) == 0)
             return zn_error_set(diag, ZMQNET_EINVAL, "two functions are both named \"%.80s\"",
                                 release->by_name[i]->name);
+    return write_announcement(release) ? 0 : zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+}
+
+static int check_options(const struct zn_release *release, const struct zn_release_options *options,
+                         struct zmqnet_diag *diag)
+{
+    if (options->oldest_version < 1 || options->oldest_version > options->version ||
+        options->version > ZN_DATA_VERSION_MAX)
+        return zn_error_set(diag, ZMQNET_EINVAL, "the number of a migration must be from 2 to %d",
+                            ZN_DATA_VERSION_MAX);
+    if (options->id.n > ZN_RELEASE_ID_MAX || !zn_utf8_valid(options->id.at, options->id.n))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the name of a release must have at most %d bytes of UTF-8",
+                            ZN_RELEASE_ID_MAX);
+    if (options->indexes_n > ZN_RELEASE_INDEXES_MAX)
+        return zn_error_set(diag, ZMQNET_EINVAL, "a service can have at most %d indexes",
+                            ZN_RELEASE_INDEXES_MAX);
+    for (uint32_t i = 0; i < release->functions_n; i++)
+        if (release->functions[i].since > options->version)
+            return zn_error_set(diag, ZMQNET_EINVAL,
+                                "the `since` of \"%.80s\" is %u, but this release has the version "
+                                "%u. Add a migration with that number",
+                                release->functions[i].name, release->functions[i].since,
+                                options->version);
     return 0;
+}
+
+static bool is_repeated(const struct zn_slice *indexes, uint32_t i)
+{
+    for (uint32_t earlier = 0; earlier < i; earlier++)
+        if (zn_slice_equals(indexes[earlier], indexes[i]))
+            return true;
+    return false;
+}
+
+int zn_release_describe(struct zn_release *release, const struct zn_release_options *options,
+                        struct zmqnet_diag *diag)
+{
+    int rc = check_options(release, options, diag);
+    if (rc != 0)
+        return rc;
+    struct zn_writer *copies = &release->copies;
+    zn_writer_add_sized(copies, options->id);
+    zn_writer_add_sized(copies, options->info);
+    for (uint32_t i = 0; i < options->indexes_n; i++)
+        if (!is_repeated(options->indexes, i))
+            zn_writer_add_sized(copies, options->indexes[i]);
+    release->indexes = calloc(options->indexes_n + 1, sizeof *release->indexes);
+    if (copies->has_failed || !release->indexes)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+
+    struct zn_release_options *own = &release->options;
+    struct zn_slice in = zn_writer_slice(copies);
+    *own = *options;
+    own->indexes = release->indexes;
+    own->indexes_n = 0;
+    (void)zn_slice_take_sized(&in, &own->id);
+    (void)zn_slice_take_sized(&in, &own->info);
+    while (zn_slice_take_sized(&in, &release->indexes[own->indexes_n]))
+        own->indexes_n++;
+    return write_announcement(release) ? 0 : zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
 }
 
 void zn_release_close(struct zn_release *release)
 {
+    zn_bytes_free(&release->copies.bytes);
+    zn_bytes_free(&release->announcement.bytes);
+    free(release->indexes);
     free(release->functions);
     free(release->by_name);
     *release = (struct zn_release){0};

@@ -45,8 +45,8 @@ struct zn_function {
 struct zn_release_options {
     uint32_t version;        /* the number of the last migration, or 1 */
     uint32_t oldest_version; /* the release has all migrations from this version to `version` */
-    /* UTF-8 that differs between releases whose code or types differ, of at most 255 bytes. A release
-     * that a member has already announced under the same id is not compared again. */
+    /* UTF-8 that differs between releases whose code or types differ, of at most 255 bytes. A
+     * release that a member has already announced under the same id is not compared again. */
     struct zn_slice id;
     struct zn_slice info; /* UTF-8 that the announcement carries for the packages */
     /* The declarations of the indexes, in UTF-8. A declaration must contain all that any release
@@ -61,12 +61,13 @@ struct zn_release_options {
      * still the old one. Sets *out to the new schema. May be NULL. */
     int (*validate)(zmqnet_txn *txn, struct zn_slice *out, void *arg);
     /* Compares the release's types with the stored schema, if there is one, in a read-only
-     * transaction on data of the same version. Sets *out to the schema with the release's additions.
-     * May return ZMQNET_CODE_NOT_YET to be called again. May be NULL. */
+     * transaction on data of the same version. Sets *out to the schema with the release's
+     * additions. May return ZMQNET_CODE_NOT_YET to be called again. May be NULL. */
     int (*compare)(zmqnet_txn *txn, struct zn_slice *out, void *arg);
     /* Adds the entries of one short batch of rows to any release's index, from `cursor` on. The
      * first cursor is empty. Sets *out to the next cursor, which is empty at the end. May return
-     * ZMQNET_CODE_NOT_YET to be called again. Required if any release of the service has indexes. */
+     * ZMQNET_CODE_NOT_YET to be called again. Required if any release of the service has
+     * indexes. */
     int (*build_index)(zmqnet_txn *txn, uint32_t id, struct zn_slice declaration,
                        struct zn_slice cursor, struct zn_slice *out, void *arg);
     void *arg;
@@ -125,6 +126,15 @@ static inline uint32_t zn_release_number(const struct zn_release *release,
 {
     return (uint32_t)(function - release->functions);
 }
+
+/* Identifies the release in the manifest's record of attempts. */
+static inline uint64_t zn_release_hash(const struct zn_release *release)
+{
+    return zn_slice_hash(release->options.id) + release->options.version;
+}
+
+/* Returns whether the text may be the name of a function. */
+bool zn_function_is_name(const char *name);
 
 /* Returns whether the result of a callback means that it has failed, as opposed to refused. */
 static inline bool zn_code_is_failure(int code) { return code < 0 || code >= ZMQNET_CODE_FAILED; }

@@ -17,7 +17,11 @@
 #define CONFLICT 409
 #define SHOWN_BYTES 80
 
+/* The id with which an operator ends the back-off of a migration. */
+#define MIGRATION_ID "migration"
+
 struct request {
+    const struct zn_deploy *deploy; /* its manifest has not been read */
     struct zn_work *work;
     const struct zn_store *store;
     const json_t *json;
@@ -309,6 +313,8 @@ static json_t *describe_key(const struct zn_key_outcome *outcome)
     set_bytes(&json, "key", outcome->key);
     set(&json, "time_us", number(outcome->time_us));
     set(&json, "code", number((uint64_t)outcome->code));
+    if (outcome->version != 0)
+        set(&json, "version", number(outcome->version));
     set(&json, "hashes", hashes);
     set_bytes(&json, "reply", outcome->reply);
     return json;
@@ -338,6 +344,52 @@ static json_t *list_keys(struct request *r)
     zn_store_key_add_number(&cursor, last.time_us);
     zn_store_key_add(&cursor, last.key);
     return page("keys", keys, (struct zn_slice){cursor.at, cursor.n});
+}
+
+static const struct zn_deploy *read_manifest(const struct request *r)
+{
+    zn_core_manifest_read(r->deploy->manifest, r->store);
+    return r->deploy;
+}
+
+static json_t *describe_index(const struct zn_stored_index *index)
+{
+#define TEXT(name, text) text,
+    static const char *const states[] = {ZN_INDEX_STATES(TEXT)};
+#undef TEXT
+    json_t *json = json_object();
+    set(&json, "id", number(index->id));
+    set(&json, "state", json_string(states[index->state]));
+    set_bytes(&json, "declaration", index->declaration);
+    set_bytes(&json, "error", index->error);
+    return json;
+}
+
+static json_t *describe_manifest(struct request *r)
+{
+    const struct zn_core_manifest *manifest = read_manifest(r)->manifest;
+    json_t *indexes = json_array(), *members = json_object();
+    for (uint32_t i = 0; i < manifest->indexes_n; i++)
+        append(&indexes, describe_index(&manifest->indexes[i]));
+    for (uint32_t i = 0; i < manifest->members_n; i++) {
+        const struct zn_stored_member *member = &manifest->members[i];
+        struct zn_announcement announcement;
+        char name[ZN_NAME_MAX + 1];
+        if (member->name.n == 0 || !zn_announcement_decode(&announcement, member->announcement))
+            continue;
+        snprintf(name, sizeof name, "%.*s", ZN_SLICE_SHOWN(member->name));
+        zn_make_printable(name);
+        json_t *json = json_object();
+        set(&json, "version", number(announcement.version));
+        set_bytes(&json, "release", announcement.id);
+        set_bytes(&json, "info", announcement.info);
+        set(&members, name, json);
+    }
+    json_t *reply = json_object();
+    set(&reply, "version", number(manifest->version));
+    set(&reply, "indexes", indexes);
+    set(&reply, "members", members);
+    return reply;
 }
 
 /* ---- changes by an operator ---- */
@@ -426,7 +478,15 @@ static json_t *change_items(struct request *r, bool is_retry)
     return page("changed", number(change.n), ids ? (struct zn_slice){0} : after);
 }
 
-static json_t *retry(struct request *r) { return change_items(r, true); }
+static json_t *retry(struct request *r)
+{
+    const json_t *ids = json_object_get(r->json, "ids");
+    if (json_array_size(ids) != 1 || !zn_slice_is(slice_of(json_array_get(ids, 0)), MIGRATION_ID))
+        return change_items(r, true);
+    if (!zn_deploy_end_backoffs(read_manifest(r)))
+        return refuse(r, CONFLICT, "no failed migration is waiting for its next attempt");
+    return page("changed", number(1), (struct zn_slice){0});
+}
 
 static json_t *discard(struct request *r) { return change_items(r, false); }
 
@@ -483,22 +543,26 @@ static json_t *clear(struct request *r)
     return json_true();
 }
 
-static bool lists(const json_t *names, struct zn_slice name)
+static json_t *hold(struct request *r)
 {
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (zn_slice_equals(slice_of(json_array_get(names, i)), name))
-            return true;
-    return false;
+    zn_work_set_held(r->work, json_is_true(json_object_get(r->json, "held")));
+    return json_null();
 }
 
-static json_t *follow(struct request *r)
+static json_t *set_schema(struct request *r)
 {
-    const json_t *names = member(r, "periodic", JSON_ARRAY, "an array");
-    struct zn_item item = {0};
-    zn_work_set_held(r->work, json_is_true(json_object_get(r->json, "held")));
-    while (zn_item_next(r->store, ZN_PERIODIC_ID_PREFIX, item.id, &item))
-        if (!lists(names, item.function))
-            zn_item_delete(r->store, &item);
+    const struct zn_slice schema = text_member(r, "schema");
+    uint64_t version = number_member(r, "version", ZN_DATA_VERSION_MAX);
+    if (r->code != 0 || version == 0 || r->store->txn->draft)
+        return refuse(r, MALFORMED, "the schema needs a version, and a migration cannot set it");
+    zn_deploy_replace_schema(read_manifest(r), (uint32_t)version, schema);
+    return json_null();
+}
+
+static json_t *fail_index(struct request *r)
+{
+    uint64_t id = number_member(r, "id", UINT32_MAX);
+    zn_deploy_fail_index(read_manifest(r), (uint32_t)id, text_member(r, "error"));
     return json_null();
 }
 
@@ -546,6 +610,7 @@ static json_t *put_key(struct request *r)
         .key = text_member(r, "key"),
         .time_us = number_member(r, "time_us", ZN_WORK_TIME_MAX_US),
         .code = (int)number_member(r, "code", ZMQNET_CODE_FAILED - 1),
+        .version = (uint32_t)number_member(r, "version", ZN_DATA_VERSION_MAX),
         .reply = text_member(r, "reply"),
     };
     struct zn_fingerprints *fingerprints = &outcome.fingerprints;
@@ -570,11 +635,19 @@ static const struct handler {
     json_t *(*run)(struct request *r);
     bool writes, is_of_package;
 } handlers[] = {
-    {"backlog", backlog, false, false},     {"list", list, false, false},
-    {"list_keys", list_keys, false, false}, {"retry", retry, true, false},
-    {"discard", discard, true, false},      {"reset_clock", reset_clock, true, false},
-    {"count", count, false, true},          {"clear", clear, true, true},
-    {"follow", follow, true, true},         {"put_item", put_item, true, true},
+    {"backlog", backlog, false, false},
+    {"list", list, false, false},
+    {"list_keys", list_keys, false, false},
+    {"retry", retry, true, false},
+    {"discard", discard, true, false},
+    {"reset_clock", reset_clock, true, false},
+    {"count", count, false, true},
+    {"clear", clear, true, true},
+    {"hold", hold, true, true},
+    {"set_schema", set_schema, true, true},
+    {"fail_index", fail_index, true, true},
+    {"manifest", describe_manifest, false, false},
+    {"put_item", put_item, true, true},
     {"put_key", put_key, true, true},
 };
 
@@ -605,11 +678,12 @@ static int write_part(const char *part, size_t bytes, void *writer)
     return 0;
 }
 
-int zn_request_answer(struct zn_work *work, struct zn_slice body, bool is_of_package,
+int zn_request_answer(const struct zn_deploy *deploy, struct zn_slice body, bool is_of_package,
                       struct zn_writer *reply)
 {
     json_t *json = json_loadb(body.n > 0 ? body.at : "", body.n, JSON_ALLOW_NUL, NULL);
-    struct request r = {.work = work, .store = &work->store, .json = json};
+    struct request r = {
+        .deploy = deploy, .work = deploy->work, .store = &deploy->work->store, .json = json};
     json_t *result = run(&r, is_of_package);
     zn_writer_reset(reply);
     if (r.code != 0)

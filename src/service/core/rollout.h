@@ -47,17 +47,17 @@
     X(OUTDATED, "outdated")                                                                        \
     X(REFUSED, "refused")
 
-enum zn_standing {
+enum zn_release_standing {
 #define ZN_STANDING_ENUM(name, text) ZN_STANDING_##name,
     ZN_STANDINGS(ZN_STANDING_ENUM)
 #undef ZN_STANDING_ENUM
 };
 
-const char *zn_standing_name(enum zn_standing standing);
+const char *zn_standing_name(enum zn_release_standing standing);
 
 /* What the owner and the health report need to know. */
 struct zn_rollout_report {
-    enum zn_standing standing;
+    enum zn_release_standing standing;
     uint32_t data_version; /* 0 if it is unknown */
     uint32_t release_version;
     /* The release executes, or does not matter, or is outdated while the leader executes. */
@@ -119,24 +119,26 @@ struct zn_rollout {
     const struct zn_release *release;
     const char *member;
     struct zn_rollout_facts facts; /* of the last turn */
+    bool has_caught_up;            /* at any time since the replica keeps the state */
 
     /* The results of the last turn. */
     struct zn_rollout_report report;
     enum zn_stage stage;
     int preference;
 
-    struct zn_writer view;       /* the encoded manifest; empty until it is first shown */
-    struct zn_manifest manifest; /* points into `view` */
+    struct zn_writer view;            /* the encoded manifest; empty until it is first shown */
+    struct zn_core_manifest manifest; /* points into `view` */
 
     uint64_t sent;          /* the kind of the step that is in flight, or 0 */
     uint64_t awaited_index; /* the manifest is out of date until this entry has been applied */
     uint64_t retry_us;      /* after a step or a job without a result, nothing starts until then */
-    uint64_t backoff_seen_us; /* since when this replica has seen a release back off, or 0 */
+    uint64_t backoff_seen_us; /* when this replica last learned that an attempt had ended */
     enum zn_job_kind job;
 
     /* Rule 2. */
     struct zn_comparison comparison;
     bool has_compared, has_proposed;
+    bool is_proposing; /* the step PROPOSE that was sent last is not a withdrawal */
     char refusal[ZN_ROLLOUT_TEXT_BYTES]; /* "" unless the release is refused */
 
     /* The attempt that this replica is running. Its term is 0 if there is none. */
@@ -145,7 +147,7 @@ struct zn_rollout {
         enum zn_stage stage; /* LEADING, VALIDATED or BACKED_UP */
         bool must_end;
         char error[ZN_ROLLOUT_TEXT_BYTES]; /* why it must end; "" if that is not its own fault */
-        uint64_t deadline_us, touched_us, touches_n; /* rule 6 */
+        uint64_t running_us, stalled_us, touches_n; /* rule 6 */
     } attempt;
     uint64_t job_term; /* the term of the attempt to which the job belongs; 0 once it is unwanted */
     struct zn_migration migration; /* for ZN_JOB_MIGRATE */
@@ -155,7 +157,8 @@ struct zn_rollout {
 void zn_rollout_open(struct zn_rollout *r, const struct zn_core *core, const char *member);
 void zn_rollout_close(struct zn_rollout *r);
 
-/* Shows the rollout a new manifest, from zn_manifest_encode(). Swaps *encoded with the old one. */
+/* Shows the rollout a new manifest, from zn_core_manifest_encode(). Swaps *encoded with the old
+ * one. */
 void zn_rollout_show(struct zn_rollout *r, struct zn_writer *encoded);
 /* A turn consists of this function, and then of taking a step and a job. A turn is due after each
  * event, and several times a second. */
@@ -171,7 +174,8 @@ void zn_rollout_step_ended(struct zn_rollout *r, const zmqnet_result *result);
  * BACK_UP  write a backup of the records
  * While a job runs, it owns the member of the rollout that it uses. */
 enum zn_job_kind zn_rollout_take_job(struct zn_rollout *r);
-/* `code` is 0, ZMQNET_CODE_NOT_YET if the job could not start, or else a failure with its reason. */
+/* `code` is 0, ZMQNET_CODE_NOT_YET if the job could not start, or else a failure with its
+ * reason. */
 void zn_rollout_job_ended(struct zn_rollout *r, int code, struct zn_slice why);
 /* Returns whether the owner must keep the result of the migration for the step PUBLISH. */
 bool zn_rollout_needs_result(const struct zn_rollout *r);

@@ -2,12 +2,15 @@
 #include "service/core/sandbox.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/errors.h"
 
 /* At one instant: how often work may add further work, and how many items it may add in all. */
 #define GENERATIONS_MAX 10000
 #define OFFSPRING_MAX 1000000
+#define MEMBER "sandbox"
+#define STAGED_ENTRY_BYTES (1u << 20)
 
 void zn_sandbox_open(struct zn_sandbox *sandbox, uint64_t time_us, const zmqnet_txn *from)
 {
@@ -68,6 +71,17 @@ static zmqnet_result commit(struct zn_sandbox *sandbox, struct zn_effects effect
     };
 }
 
+static zmqnet_result publish(struct zn_sandbox *sandbox)
+{
+    struct zn_effects entry = {0};
+    while (!sandbox->txn.is_damaged && !(entry.flags & ZN_EFFECTS_LAST))
+        sandbox->txn.is_damaged =
+            !zn_tree_diff_take_entry(sandbox->txn.publication, STAGED_ENTRY_BYTES, &entry) ||
+            zn_records_apply(&sandbox->records, &entry) != 0;
+    zn_tree_diff_free(&sandbox->txn.publication);
+    return (zmqnet_result){.status = sandbox->txn.is_damaged ? ZMQNET_ENOMEM : 0};
+}
+
 static int check_call(const struct zn_sandbox *sandbox, struct zn_slice body)
 {
     if (sandbox->is_in_call)
@@ -102,7 +116,8 @@ zmqnet_result zn_sandbox_execute(struct zn_sandbox_release *release, struct zn_s
     int code = zn_core_execute(&release->core, &request, &sandbox->txn, &reply, &reply_bytes);
     sandbox->is_in_call = false;
     zn_scheduler_wake(&release->scheduler, release->core.call.work.first_due_us);
-    return commit(sandbox, zn_txn_end(&sandbox->txn, code, reply, reply_bytes));
+    const struct zn_effects effects = zn_txn_end(&sandbox->txn, code, reply, reply_bytes);
+    return sandbox->txn.publication ? publish(sandbox) : commit(sandbox, effects);
 }
 
 zmqnet_result zn_sandbox_query(struct zn_sandbox_release *release, struct zn_slice body,
@@ -130,6 +145,102 @@ zmqnet_result zn_sandbox_query(struct zn_sandbox_release *release, struct zn_sli
     result.status = code < 0 ? ZMQNET_EAPPLY : 0;
     result.code = code < 0 ? 0 : code;
     return result;
+}
+
+/* ---- deploys ---- */
+
+static bool is_member(struct zn_slice name, const void *arg)
+{
+    (void)arg;
+    return zn_slice_is(name, MEMBER);
+}
+
+static bool turn_rollout(struct zn_sandbox_release *release, struct zn_rollout *rollout)
+{
+    struct zn_sandbox *sandbox = release->sandbox;
+    const struct zn_store store = zn_core_store(&release->core, &sandbox->records.view);
+    zn_core_manifest_read(&release->core.manifest, &store);
+    zn_core_manifest_encode(&release->core.manifest, &release->step);
+    if (release->step.has_failed)
+        return false;
+    zn_rollout_show(rollout, &release->step);
+    const struct zn_rollout_facts facts = {
+        .now_us = 1,
+        .term = sandbox->term,
+        .has_log = true,
+        .keeps_state = true,
+        .is_caught_up = true,
+        .is_full_member = true,
+        .voters_n = 1,
+        .is_member = is_member,
+        .siblings = ZN_STAGE_DONE,
+    };
+    zn_rollout_turn(rollout, &facts);
+    return true;
+}
+
+static void run_job(struct zn_sandbox_release *release, struct zn_rollout *rollout,
+                    enum zn_job_kind job)
+{
+    struct zn_sandbox *sandbox = release->sandbox;
+    const struct zn_tree records = zn_tree_clone(&sandbox->records.now.published);
+    struct zn_writer *why = job == ZN_JOB_COMPARE ? &rollout->comparison.text : &release->step;
+    int code;
+    sandbox->is_in_call = true;
+    if (job == ZN_JOB_COMPARE) {
+        zn_migration_compare(rollout->release, records, &rollout->comparison);
+        code = rollout->comparison.code;
+    } else {
+        rollout->migration.time_us = sandbox->time_us;
+        rollout->migration.bytes_max = sandbox->quota.bytes_max;
+        release->core.publication = zn_migration_run(&rollout->migration, records, why);
+        code = release->core.publication ? 0 : ZMQNET_CODE_FAILED;
+    }
+    sandbox->is_in_call = false;
+    zn_rollout_job_ended(rollout, code, zn_writer_slice(why));
+}
+
+/* Returns whether there was anything to do. */
+static bool advance_rollout(struct zn_sandbox_release *release, struct zn_rollout *rollout)
+{
+    if (zn_rollout_take_step(rollout, &release->step)) {
+        zmqnet_result result = {.status = ZMQNET_ENOMEM};
+        if (!release->step.has_failed)
+            result = zn_sandbox_execute(release, zn_writer_slice(&release->step),
+                                        ZMQNET_AUTHORITY_TIMER);
+        zn_rollout_step_ended(rollout, &result);
+        return true;
+    }
+    enum zn_job_kind job = zn_rollout_take_job(rollout);
+    if (job != ZN_JOB_NONE)
+        run_job(release, rollout, job);
+    return job != ZN_JOB_NONE;
+}
+
+void zn_sandbox_deploy(struct zn_sandbox_release *release, struct zn_rollout_report *report)
+{
+    struct zn_core *core = &release->core;
+    *report = (struct zn_rollout_report){
+        .standing = ZN_STANDING_STARTING,
+        .why = "a command or a query is running, or memory is short",
+    };
+    struct zn_rollout *rollout = calloc(1, sizeof *rollout);
+    if (!rollout || check_call(release->sandbox, (struct zn_slice){0}) != 0) {
+        free(rollout);
+        return;
+    }
+    core->release.options.skips_backup = true;
+    core->release.limits.batch_max = ZN_CORE_LIMITS.batch_max;
+    (void)zn_sandbox_execute(release, zn_slice_of("{\"admin\":\"retry\",\"ids\":[\"migration\"]}"),
+                             ZMQNET_AUTHORITY_OPERATOR);
+    zn_rollout_open(rollout, core, MEMBER);
+    while (turn_rollout(release, rollout) && advance_rollout(release, rollout))
+        continue;
+    *report = rollout->report;
+    core->release.limits.batch_max = 1;
+    zn_tree_diff_free(&core->publication);
+    zn_rollout_close(rollout);
+    free(rollout);
 }
 
 /* ---- time ---- */

@@ -46,8 +46,8 @@ int zn_sandbox_join(struct zn_sandbox_release *release, struct zn_sandbox *sandb
 void zn_sandbox_leave(struct zn_sandbox_release *release);
 
 /* Rolls the release out as the only replica would at its start: compares its schema, builds its
- * indexes, and runs its migrations. It writes no backup, and a failed migration has no back-off. The
- * callbacks run in the calling thread. The release executes if and only if report->standing is
+ * indexes, and runs its migrations. It writes no backup, and a failed migration has no back-off.
+ * The callbacks run in the calling thread. The release executes if and only if report->standing is
  * ZN_STANDING_EXECUTING. Otherwise the previous release can be used as before. */
 void zn_sandbox_deploy(struct zn_sandbox_release *release, struct zn_rollout_report *report);
 

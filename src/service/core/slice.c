@@ -1,10 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 #include "service/core/slice.h"
 
+#include <sodium.h>
+
 #include "base/le64.h"
 #include "service/core/limits.h"
 
 #define KEPT_BYTES_MAX (64u << 10)
+
+uint64_t zn_slice_hash(struct zn_slice slice)
+{
+    static const unsigned char key[crypto_shorthash_KEYBYTES];
+    unsigned char hash[crypto_shorthash_BYTES];
+    crypto_shorthash(hash, (const unsigned char *)(slice.n > 0 ? slice.at : ""), slice.n, key);
+    return zn_le64_get(hash);
+}
 
 void zn_writer_reset(struct zn_writer *writer)
 {

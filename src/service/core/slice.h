@@ -36,6 +36,9 @@ static inline bool zn_slice_is(struct zn_slice slice, const char *string)
     return zn_slice_equals(slice, zn_slice_of(string));
 }
 
+/* The same on all machines. It identifies what programs declare, and resists no attacker. */
+uint64_t zn_slice_hash(struct zn_slice slice);
+
 /* ---- writing ---- */
 
 /* A buffer that remembers a lack of memory, so that a series of writes needs only one check. All

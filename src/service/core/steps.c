@@ -25,7 +25,7 @@ bool zn_step_take_head(struct zn_slice *in, struct zn_step_head *head)
     if (!zn_slice_take_words(in, words, 3))
         return false;
     *head = (struct zn_step_head){words[0], words[1], words[2]};
-    return ZN_STEP_REPORT <= head->kind && head->kind <= ZN_STEP_FIRE;
+    return ZN_STEP_REPORT <= head->kind && head->kind <= ZN_STEP_PUBLISH;
 }
 
 void zn_step_add_claim(struct zn_writer *out, const struct zn_item_claim *claim)

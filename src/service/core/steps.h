@@ -31,7 +31,18 @@
 
 #include "service/core/work.h"
 
-enum zn_step_kind { ZN_STEP_REPORT = 1, ZN_STEP_DISPATCH, ZN_STEP_FIRE };
+enum zn_step_kind {
+    ZN_STEP_REPORT = 1,
+    ZN_STEP_DISPATCH,
+    ZN_STEP_FIRE,
+    /* The steps of a rollout (deploy.h). */
+    ZN_STEP_TEND,
+    ZN_STEP_PROPOSE,
+    ZN_STEP_ANNOUNCE,
+    ZN_STEP_BEGIN,
+    ZN_STEP_END,
+    ZN_STEP_PUBLISH,
+};
 
 /* The flags of DISPATCH. */
 enum zn_step_flag {
