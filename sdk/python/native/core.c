@@ -6,8 +6,15 @@
 #include "service/core/sandbox.h"
 #include "service/driver.h"
 
+/* What the callbacks of a rollout need. Both are NULL if the release has not been described. */
+struct rollout {
+    PyObject *release; /* a Release of ../zmqnet/service/release.py */
+    PyObject *results; /* a dict with the last result of each thread, which the core still reads */
+};
+
 struct driver {
     PyObject_HEAD struct zn_service_driver *driver;
+    struct rollout rollout;
     bool is_attached;
 };
 
@@ -18,6 +25,7 @@ struct world {
 struct release {
     PyObject_HEAD struct zn_sandbox_release release;
     PyObject *world, *program; /* NULL until the release has joined */
+    struct rollout rollout;
 };
 
 static PyTypeObject *driver_type, *world_type, *release_type;
@@ -29,8 +37,8 @@ struct functions {
     size_t n;
 };
 
-/* Each function is (name, kind, is_internal, interval_ms, attempts, timeout_ms, concurrency, rate).
- * The caller frees functions->at, also after a failure. */
+/* Each function is (name, kind, is_internal, interval_ms, attempts, timeout_ms, concurrency, rate,
+ * since). The caller frees functions->at, also after a failure. */
 static bool read_functions(PyObject *list, struct functions *functions)
 {
     Py_ssize_t n = PyList_Size(list);
@@ -42,10 +50,10 @@ static bool read_functions(PyObject *list, struct functions *functions)
         struct zmqnet_function *function = &functions->at[functions->n];
         unsigned long long interval_ms;
         int kind, is_internal;
-        if (!PyArg_ParseTuple(PyList_GetItem(list, (Py_ssize_t)functions->n), "sipKIIId",
+        if (!PyArg_ParseTuple(PyList_GetItem(list, (Py_ssize_t)functions->n), "sipKIIIdI",
                               &function->name, &kind, &is_internal, &interval_ms,
                               &function->attempts, &function->timeout_ms, &function->concurrency,
-                              &function->rate))
+                              &function->rate, &function->since))
             return false;
         function->kind = (enum zmqnet_function_kind)kind;
         function->is_internal = is_internal;
@@ -54,12 +62,18 @@ static bool read_functions(PyObject *list, struct functions *functions)
     return functions->at != NULL;
 }
 
+static void raise_diag(const struct zmqnet_diag *diag)
+{
+    PyErr_Format(diag->code == ZMQNET_ENOMEM ? PyExc_MemoryError : PyExc_TypeError, "%s",
+                 diag->text);
+}
+
 /* Releases the object that could not be opened. */
 static PyObject *refuse(void *object, const struct zmqnet_diag *diag)
 {
     Py_DECREF((PyObject *)object);
-    return PyErr_Format(diag->code == ZMQNET_ENOMEM ? PyExc_MemoryError : PyExc_TypeError, "%s",
-                        diag->text);
+    raise_diag(diag);
+    return NULL;
 }
 
 /* The id and the body of other orders than START may already have been freed. */
@@ -86,24 +100,150 @@ static bool read_outcome(PyObject *args, uint64_t *number, struct zn_attempt_out
     return true;
 }
 
+static PyObject *report_of(const struct zn_rollout_report *report)
+{
+    return Py_BuildValue("sINNN", zn_standing_name(report->standing), report->data_version,
+                         PyBool_FromLong(report->is_ready), PyBool_FromLong(report->is_fatal),
+                         py_text(report->why));
+}
+
+/* ---- the callbacks of a rollout ---- */
+
+/* Calls a method of the release with a Txn and the arguments in `format`, which describes a tuple.
+ * The method returns (code, bytes). */
+static int call_release(struct rollout *rollout, zmqnet_txn *txn, struct zn_slice *out,
+                        const char *method, const char *format, ...)
+{
+    PyGILState_STATE gil = PyGILState_Ensure();
+    va_list list;
+    va_start(list, format);
+    PyObject *args = Py_VaBuildValue(format, list);
+    va_end(list);
+    PyObject *store = args ? py_txn_begin(txn) : NULL;
+    PyObject *result =
+        store ? PyObject_CallMethod(rollout->release, "run", "sOO", method, store, args) : NULL;
+    py_txn_end(store);
+
+    PyObject *thread = result ? PyLong_FromUnsignedLong(PyThread_get_thread_ident()) : NULL;
+    Py_ssize_t bytes;
+    int code;
+    if (thread && PyDict_SetItem(rollout->results, thread, result) == 0 &&
+        PyArg_ParseTuple(result, "iy#", &code, &out->at, &bytes)) {
+        out->n = (size_t)bytes;
+    } else {
+        static const char why[] = "Python could not run it, probably for a lack of memory";
+        PyErr_WriteUnraisable(NULL);
+        *out = (struct zn_slice){why, sizeof why - 1};
+        code = ZMQNET_CODE_FAILED;
+    }
+    Py_XDECREF(thread);
+    Py_XDECREF(result);
+    Py_XDECREF(args);
+    PyGILState_Release(gil);
+    return code;
+}
+
+static int on_migrate(zmqnet_txn *txn, uint32_t version, struct zn_slice *out, void *rollout)
+{
+    return call_release(rollout, txn, out, "migrate", "(I)", version);
+}
+
+static int on_validate(zmqnet_txn *txn, struct zn_slice *out, void *rollout)
+{
+    return call_release(rollout, txn, out, "validate", "()");
+}
+
+static int on_compare(zmqnet_txn *txn, struct zn_slice *out, void *rollout)
+{
+    return call_release(rollout, txn, out, "compare", "()");
+}
+
+static int on_build_index(zmqnet_txn *txn, uint32_t id, struct zn_slice declaration,
+                          struct zn_slice cursor, struct zn_slice *out, void *rollout)
+{
+    return call_release(rollout, txn, out, "build_index", "(Iy#y#)", id, declaration.at,
+                        (Py_ssize_t)declaration.n, cursor.n > 0 ? cursor.at : "",
+                        (Py_ssize_t)cursor.n);
+}
+
+/* Describes `release` by given.options, which is (version, oldest_version, id, info, indexes,
+ * skips_backup). Raises an exception if it returns false. */
+static bool describe(struct zn_release *release, struct rollout *rollout, PyObject *given)
+{
+    struct zn_release_options options = {.migrate = on_migrate,
+                                         .validate = on_validate,
+                                         .compare = on_compare,
+                                         .build_index = on_build_index,
+                                         .arg = rollout};
+    struct zmqnet_diag diag = {0};
+    Py_ssize_t id_bytes, info_bytes;
+    PyObject *list, *tuple = PyObject_GetAttrString(given, "options");
+    int skips_backup;
+    bool is_valid =
+        tuple && PyArg_ParseTuple(tuple, "IIy#y#O!p", &options.version, &options.oldest_version,
+                                  &options.id.at, &id_bytes, &options.info.at, &info_bytes,
+                                  &PyList_Type, &list, &skips_backup);
+    Py_ssize_t n = is_valid ? PyList_Size(list) : 0;
+    struct zn_slice *indexes = calloc((size_t)n + 1, sizeof *indexes);
+    if (is_valid && !indexes)
+        is_valid = PyErr_NoMemory() != NULL;
+    for (Py_ssize_t i = 0; is_valid && i < n; i++) {
+        Py_ssize_t bytes = 0;
+        is_valid = PyArg_Parse(PyList_GetItem(list, i), "y#", &indexes[i].at, &bytes);
+        indexes[i].n = (size_t)bytes;
+    }
+    if (is_valid) {
+        options.id.n = (size_t)id_bytes;
+        options.info.n = (size_t)info_bytes;
+        options.indexes = indexes;
+        options.indexes_n = (uint32_t)n;
+        options.skips_backup = skips_backup;
+        *rollout = (struct rollout){Py_NewRef(given), PyDict_New()};
+        is_valid = rollout->results != NULL;
+    }
+    if (is_valid && zn_release_describe(release, &options, &diag) != 0) {
+        raise_diag(&diag);
+        is_valid = false;
+    }
+    free(indexes);
+    Py_XDECREF(tuple);
+    return is_valid;
+}
+
+static void rollout_free(struct rollout *rollout)
+{
+    Py_CLEAR(rollout->release);
+    Py_CLEAR(rollout->results);
+}
+
 /* ---- Driver ---- */
 
 static PyObject *driver_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct functions functions = {0};
     struct zmqnet_diag diag = {0};
-    PyObject *list;
-    bool is_valid = PyArg_ParseTuple(args, "O", &list) && read_functions(list, &functions);
+    PyObject *list, *given;
+    bool is_valid = PyArg_ParseTuple(args, "OO", &list, &given) && read_functions(list, &functions);
     struct driver *self = is_valid ? py_new(type) : NULL;
     int rc = self ? zn_service_driver_open(&self->driver, functions.at, functions.n, &diag) : 0;
     free(functions.at);
-    return rc == 0 ? (PyObject *)self : refuse(self, &diag);
+    if (!self)
+        return NULL;
+    if (rc != 0)
+        return refuse(self, &diag);
+    struct zn_release *release = zn_service_driver_release(self->driver);
+    release->is_of_package = true;
+    release->next_time = py_next_time;
+    if (!describe(release, &self->rollout, given))
+        Py_CLEAR(self);
+    return (PyObject *)self;
 }
 
 /* An open log holds a reference, so the log is closed by now. */
 static void driver_dealloc(PyObject *self)
 {
     zn_service_driver_close(&((struct driver *)self)->driver);
+    rollout_free(&((struct driver *)self)->rollout);
     py_free(self);
 }
 
@@ -111,16 +251,15 @@ static PyObject *driver_attach(struct driver *self, PyObject *args)
 {
     struct zmqnet_diag diag = {0};
     PyObject *log;
+    struct driver *sibling = NULL;
     zmqnet_raft *raft;
     int is_paused;
-    if (!PyArg_ParseTuple(args, "Op", &log, &is_paused) || !py_to_raft(log, &raft))
+    if (!PyArg_ParseTuple(args, "Op|O!", &log, &is_paused, driver_type, &sibling) || !py_to_raft(log, &raft))
         return NULL;
     if (!raft || self->is_attached)
         return PyErr_Format(PyExc_ValueError, "a driver belongs to exactly one log");
-    struct zn_release *release = zn_service_driver_release(self->driver);
-    release->is_of_package = true;
-    release->next_time = py_next_time;
-    const struct zn_service_owner owner = {.is_paused = is_paused};
+    const struct zn_service_owner owner = {.is_paused = is_paused,
+                                           .sibling = sibling ? sibling->driver : NULL};
     int rc = zn_service_driver_attach(self->driver, raft, owner, &diag);
     self->is_attached = rc == 0;
     if (self->is_attached)
@@ -133,6 +272,14 @@ static PyObject *start_work(struct driver *self, PyObject *unused)
     if (self->is_attached)
         zn_service_driver_start_work(self->driver);
     Py_RETURN_NONE;
+}
+
+static PyObject *driver_report(struct driver *self, PyObject *unused)
+{
+    struct zn_rollout_report report = {.standing = ZN_STANDING_STARTING};
+    if (self->is_attached)
+        zn_service_driver_report(self->driver, &report);
+    return report_of(&report);
 }
 
 static PyObject *take_order(struct driver *self, PyObject *unused)
@@ -173,7 +320,7 @@ static PyObject *await_stop(struct driver *self, PyObject *unused)
 
 static PyObject *driver_detach(struct driver *self, PyObject *unused)
 {
-    zn_service_driver_detach(self->driver);
+    PY_BLOCKING(zn_service_driver_detach(self->driver));
     Py_RETURN_NONE;
 }
 
@@ -213,9 +360,9 @@ static PyObject *release_new(PyTypeObject *type, PyObject *args, PyObject *keywo
 {
     struct functions functions = {0};
     struct zmqnet_diag diag = {.code = ZMQNET_ENOMEM, .text = "out of memory"};
-    PyObject *world, *list, *callbacks;
+    PyObject *world, *list, *callbacks, *given = NULL;
     bool is_valid =
-        PyArg_ParseTuple(args, "O!OO!", world_type, &world, &list, &PyDict_Type, &callbacks) &&
+        PyArg_ParseTuple(args, "O!OO!|O", world_type, &world, &list, &PyDict_Type, &callbacks, &given) &&
         read_functions(list, &functions);
     struct release *self = is_valid ? py_new(type) : NULL;
     struct zn_core *core = self ? &self->release.core : NULL;
@@ -223,12 +370,18 @@ static PyObject *release_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     free(functions.at);
     if (!self)
         return NULL;
-    if (rc != 0 || zn_sandbox_join(&self->release, &((struct world *)world)->sandbox) != 0)
+    if (rc != 0)
+        return refuse(self, &diag);
+    core->release.is_of_package = true;
+    core->release.next_time = py_next_time;
+    if (given && !describe(&core->release, &self->rollout, given)) {
+        Py_DECREF((PyObject *)self);
+        return NULL;
+    }
+    if (zn_sandbox_join(&self->release, &((struct world *)world)->sandbox) != 0)
         return refuse(self, &diag);
     self->world = Py_NewRef(world);
     self->program = py_program_new(callbacks, core);
-    core->release.is_of_package = true;
-    core->release.next_time = py_next_time;
     zn_entropy(core->secret, sizeof core->secret);
     return self->program ? (PyObject *)self : refuse(self, &diag);
 }
@@ -238,8 +391,16 @@ static void release_dealloc(PyObject *object)
     struct release *self = (struct release *)object;
     zn_sandbox_leave(&self->release);
     py_program_free(self->program);
+    rollout_free(&self->rollout);
     Py_XDECREF(self->world);
     py_free(object);
+}
+
+static PyObject *release_deploy(struct release *self, PyObject *unused)
+{
+    struct zn_rollout_report report;
+    zn_sandbox_deploy(&self->release, &report);
+    return report_of(&report);
 }
 
 /* call(body, is_command, authority) returns (code, reply). A negative code is a status. */
@@ -308,6 +469,7 @@ bool py_add_core(PyObject *module)
     static PyMethodDef driver_methods[] = {
         PY_METHOD("attach", driver_attach, METH_VARARGS),
         PY_METHOD("start_work", start_work, METH_NOARGS),
+        PY_METHOD("report", driver_report, METH_NOARGS),
         PY_METHOD("take_order", take_order, METH_NOARGS),
         PY_METHOD("finish", driver_finish, METH_VARARGS),
         PY_METHOD("begin_stop", begin_stop, METH_NOARGS),
@@ -321,6 +483,7 @@ bool py_add_core(PyObject *module)
         {0},
     };
     static PyMethodDef release_methods[] = {
+        PY_METHOD("deploy", release_deploy, METH_NOARGS),
         PY_METHOD("call", release_call, METH_VARARGS),
         PY_METHOD("advance", release_advance, METH_VARARGS),
         PY_METHOD("finish", release_finish, METH_VARARGS),

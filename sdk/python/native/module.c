@@ -48,7 +48,6 @@ static const struct {
                  {CONSTANT(TIMEOUT_MS)},
                  {CONSTANT(PROBLEM_PROGRAM)},
                  {CONSTANT(PROBLEM_QUERY_SUSPENDED)},
-                 {CONSTANT(PROBLEM_STARTING)},
                  ZMQNET_ERRORS(ERROR)};
 
 static bool add_constants(PyObject *module)

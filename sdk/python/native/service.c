@@ -3,6 +3,8 @@
  * (status, text), followed by its result if it has one. The result is None after a failure. */
 #include "native.h"
 
+#include "log/host/limits.h"
+#include "os/memory.h"
 #include "service/settings.h"
 #include "zmqnet_service.h"
 
@@ -138,6 +140,12 @@ static PyObject *read_backup(PyObject *module, PyObject *args)
     return succeed(result);
 }
 
+/* Returns only the number. */
+static PyObject *default_records_limit(PyObject *module, PyObject *unused)
+{
+    return PyLong_FromUnsignedLongLong(zn_memory_limit_bytes() / ZN_RECORDS_MEMORY_DIVISOR);
+}
+
 bool py_add_service(PyObject *module)
 {
     static PyMethodDef functions[] = {
@@ -146,6 +154,7 @@ bool py_add_service(PyObject *module)
         PY_METHOD("check_directory", check_directory, METH_VARARGS),
         PY_METHOD("make_solo_peers", make_solo_peers, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
+        PY_METHOD("default_records_limit", default_records_limit, METH_NOARGS),
         {0},
     };
     return PyModule_AddFunctions(module, functions) == 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The record store during one command or query. ../zmqnet/service/store.py describes the methods.
+ * The record store during one call or migration. ../zmqnet/service/store.py describes the methods.
  *
  * One thread owns the transaction at a time. No method releases the GIL, so a thread that has lost
  * the ownership is not inside of the library, and cannot enter it again.
@@ -155,6 +155,11 @@ static PyObject *count(struct txn *txn, PyObject *args)
     return PyLong_FromUnsignedLongLong(zmqnet_txn_count(txn->txn, &range));
 }
 
+static PyObject *size(struct txn *txn, PyObject *unused)
+{
+    return is_usable(txn) ? PyLong_FromUnsignedLongLong(txn->txn->tree->bytes) : NULL;
+}
+
 static PyObject *scan_begin(struct txn *txn, PyObject *args)
 {
     struct zmqnet_key_range range = {0};
@@ -227,10 +232,13 @@ static PyObject *authority(struct txn *txn, PyObject *unused)
     return PyLong_FromLong(core ? core->call.authority : ZMQNET_AUTHORITY_ORDINARY);
 }
 
-static PyObject *enter(struct txn *txn, PyObject *name)
+static PyObject *enter(struct txn *txn, PyObject *args)
 {
-    const char *text = PyUnicode_AsUTF8AndSize(name, NULL);
-    return text && is_usable(txn) ? PyLong_FromLong(zmqnet_txn_enter(txn->txn, text)) : NULL;
+    const char *name;
+    unsigned version, since;
+    if (!PyArg_ParseTuple(args, "sII", &name, &version, &since) || !is_usable(txn))
+        return NULL;
+    return PyLong_FromLong(zmqnet_txn_enter_versioned(txn->txn, name, version, since));
 }
 
 static PyObject *is_repeat(struct txn *txn, PyObject *args)
@@ -297,7 +305,10 @@ static PyObject *request(struct txn *txn, PyObject *body)
     if (txn->txn->core) {
         code = zn_core_request(txn->txn, given, &reply);
     } else {
-        code = zn_request_answer(&work, given, true, &writer);
+        struct zn_manifest manifest;
+        zn_manifest_read(&manifest, &work.store);
+        const struct zn_deploy deploy = {.work = &work, .manifest = &manifest};
+        code = zn_request_answer(&deploy, given, true, &writer);
         reply = zn_writer_slice(&writer);
     }
     PyObject *result = code == ZMQNET_ENOMEM
@@ -305,6 +316,82 @@ static PyObject *request(struct txn *txn, PyObject *body)
                            : Py_BuildValue("iN", code, py_bytes(reply.at, reply.n));
     zn_bytes_free(&writer.bytes);
     return result;
+}
+
+/* ---- in a migration ---- */
+
+/* Any thread may ask. */
+static PyObject *is_cancelled(struct txn *txn, PyObject *unused)
+{
+    const struct zn_draft *draft = txn->txn ? txn->txn->draft : NULL;
+    return PyBool_FromLong(draft && atomic_load(&draft->is_cancelled));
+}
+
+/* No Scan that has returned a record may be used afterwards. */
+static PyObject *release_replaced(struct txn *txn, PyObject *unused)
+{
+    if (!is_usable(txn))
+        return NULL;
+    zn_core_release_replaced(txn->txn);
+    Py_RETURN_NONE;
+}
+
+/* The two converters below run no Python code, and create nothing that could start the garbage
+ * collector. Otherwise the thread could lose the transaction while it is inside of the library. */
+
+static bool collect_work(struct zmqnet_stored_work *work, void *dict)
+{
+    PyObject *id = PyErr_Occurred() ? NULL : py_bytes(work->id, work->id_bytes);
+    PyObject *body = id ? py_bytes(work->body, work->body_bytes) : NULL;
+    if (body)
+        (void)PyDict_SetItem(dict, id, body);
+    Py_XDECREF(id);
+    Py_XDECREF(body);
+    return true;
+}
+
+struct replacement {
+    const char *function;
+    PyObject *bodies;
+};
+
+static bool replace_work(struct zmqnet_stored_work *work, void *arg)
+{
+    const struct replacement *replacement = arg;
+    PyObject *id = PyErr_Occurred() ? NULL : py_bytes(work->id, work->id_bytes);
+    PyObject *body = id ? PyDict_GetItem(replacement->bodies, id) : NULL;
+    Py_XDECREF(id);
+    if (body && PyBytes_Check(body)) {
+        work->function = replacement->function;
+        work->body = PyBytes_AsString(body);
+        work->body_bytes = (size_t)PyBytes_Size(body);
+    }
+    return body != NULL;
+}
+
+static PyObject *read_work(struct txn *txn, PyObject *args)
+{
+    const char *function;
+    PyObject *bodies = PyArg_ParseTuple(args, "s", &function) ? PyDict_New() : NULL;
+    int status = 0;
+    if (bodies && is_usable(txn))
+        status = zmqnet_migrate_work(txn->txn, function, collect_work, bodies);
+    if (status == 0 && !PyErr_Occurred())
+        return bodies;
+    Py_XDECREF(bodies);
+    return PyErr_Occurred() ? NULL : written(status);
+}
+
+static PyObject *write_work(struct txn *txn, PyObject *args)
+{
+    struct replacement replacement;
+    const char *function;
+    if (!PyArg_ParseTuple(args, "ssO!", &function, &replacement.function, &PyDict_Type,
+                          &replacement.bodies) ||
+        !is_usable(txn))
+        return NULL;
+    int status = zmqnet_migrate_work(txn->txn, function, replace_work, &replacement);
+    return PyErr_Occurred() ? NULL : written(status);
 }
 
 bool py_add_txn(PyObject *module)
@@ -315,16 +402,21 @@ bool py_add_txn(PyObject *module)
         PY_METHOD("take_back", take_back, METH_NOARGS),
         PY_METHOD("get", get, METH_O),
         PY_METHOD("count", count, METH_VARARGS),
+        PY_METHOD("size", size, METH_NOARGS),
         PY_METHOD("scan", scan_begin, METH_VARARGS),
         PY_METHOD("put", put, METH_VARARGS),
         PY_METHOD("delete", delete_key, METH_O),
         PY_METHOD("authority", authority, METH_NOARGS),
-        PY_METHOD("enter", enter, METH_O),
+        PY_METHOD("enter", enter, METH_VARARGS),
         PY_METHOD("is_repeat", is_repeat, METH_VARARGS),
         PY_METHOD("set_timer", set_timer, METH_VARARGS),
         PY_METHOD("cancel_timer", cancel_timer, METH_O),
         PY_METHOD("enqueue", enqueue, METH_VARARGS),
         PY_METHOD("request", request, METH_O),
+        PY_METHOD("is_cancelled", is_cancelled, METH_NOARGS),
+        PY_METHOD("release_replaced", release_replaced, METH_NOARGS),
+        PY_METHOD("read_work", read_work, METH_VARARGS),
+        PY_METHOD("write_work", write_work, METH_VARARGS),
         {0},
     };
     static PyType_Slot txn_slots[] = {{Py_tp_methods, methods}, {Py_tp_dealloc, txn_dealloc}, {0}};

@@ -54,7 +54,7 @@ def make_parser() -> Parser:
     p = add(
         data.export,
         "write a running service or a backup as JSON Lines",
-        "The file includes timers, tasks, idempotency keys, the version and removed fields.",
+        "The file includes timers, tasks, idempotency keys, the version, and fields that the class lacks.",
     )
     add_target(p)
     p.add_argument("file", metavar="FILE", help="the file to write, or - for standard output")
@@ -81,12 +81,13 @@ def make_parser() -> Parser:
 
     p = add(
         data.rehearse,
-        "try a release and its migrations on a backup",
+        "try a release and its migrations on a copy of the data",
         "It works on a copy in memory, and exits with 1 if the release does not fit the data.",
     )
     p.add_argument("service", metavar="MODULE:CLASS")
-    p.add_argument("backup", metavar="BACKUP", help="a file from `zmqnet backup`")
+    p.add_argument("source", metavar="SOURCE", help="a backup, an export or a data directory")
     add_program(p)
+    add_size_limit(p)
     return parser
 
 
@@ -133,17 +134,21 @@ def add_replica_options(p: Parser) -> None:
         "--restore", metavar="PATH", help="restore from this backup file or directory of backups"
     )
     p.add_argument("--paused", action="store_true", default=None, help="run no timers or tasks")
-    p.add_argument(
-        "--records-bytes-max",
-        type=int,
-        metavar="BYTES",
-        help="the size limit of the state (default: a fifth of the memory)",
-    )
+    add_size_limit(p)
     p.add_argument(
         "--stop-snapshot-timeout",
         type=float,
         metavar="SECONDS",
         help="the time limit for the snapshot at shutdown",
+    )
+
+
+def add_size_limit(p: Parser) -> None:
+    p.add_argument(
+        "--records-bytes-max",
+        type=int,
+        metavar="BYTES",
+        help="the size limit of the state (default: a fifth of the memory)",
     )
 
 

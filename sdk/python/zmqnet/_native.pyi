@@ -11,6 +11,8 @@ Outcome: TypeAlias = tuple[int, str]  # a status, and the text of a failure
 # The kind, the status or log level, the number of the call or channel, and the value. The value is
 # None if memory was short.
 Item: TypeAlias = tuple[int, int, int, Any]
+# Of a struct zn_rollout_report: the standing, data_version, is_ready, is_fatal and why.
+Report: TypeAlias = tuple[str, int, bool, bool, str]
 
 VERSION: str
 
@@ -81,7 +83,6 @@ MESSAGE_MAX: int
 NO_SNAPSHOT: int
 PROBLEM_PROGRAM: int
 PROBLEM_QUERY_SUSPENDED: int
-PROBLEM_STARTING: int
 QUEUE_MESSAGES: int
 QUEUE_RESULTS: int
 QUORUM_ALL: int
@@ -157,10 +158,12 @@ class Txn:
     def get(self, key: bytes, /) -> bytes | None: ...
     def scan(self, low: bytes, high: bytes, reverse: bool = False, /) -> Scan: ...
     def count(self, low: bytes, high: bytes, /) -> int: ...
+    def size(self) -> int:
+        """The bytes of all records, as the size limit counts them."""
     def put(self, key: bytes, value: bytes, /) -> None: ...
     def delete(self, key: bytes, /) -> None: ...
     def authority(self) -> int: ...
-    def enter(self, name: str, /) -> int:
+    def enter(self, name: str, version: int, since: int, /) -> int:
         """Counts the call under this function. Returns 0, or the code of a refusal."""
     def is_repeat(self, key: str, spelling: bytes, is_final: bool, /) -> bool:
         """zn_core_is_repeat() of src/service/core/core.h."""
@@ -171,6 +174,14 @@ class Txn:
     def enqueue(self, task: str, body: bytes, /) -> str: ...
     def request(self, body: bytes, /) -> tuple[int, bytes]:
         """A request of src/service/core/requests.h. Returns its code and its reply."""
+    def is_cancelled(self) -> bool:
+        """Whether the core has given up the job that uses the transaction. Any thread may ask."""
+    def release_replaced(self) -> None:
+        """Frees the records that a migration has replaced. No Scan may continue afterwards."""
+    def read_work(self, function: str, /) -> dict[bytes, bytes]:
+        """In a migration: the bodies of the function's timers and tasks, by their ids."""
+    def write_work(self, function: str, new_name: str, bodies: dict[bytes, bytes], /) -> None:
+        """Replaces those bodies, and discards the work whose id is not in `bodies`."""
 
 # ---- core.c ----
 
@@ -186,10 +197,12 @@ WORK_ATTEMPTS_MAX: int
 
 @final
 class Driver:
-    """src/service/driver.h. A function is a struct zmqnet_function, as a tuple."""
+    """src/service/driver.h. A function is a struct zmqnet_function, as a tuple. `release` is a
+    Release of service/release.py."""
 
-    def __new__(cls, functions: list[Any], /) -> Driver: ...
-    def attach(self, log: Raft, is_paused: bool, /) -> Outcome: ...
+    def __new__(cls, functions: list[Any], release: object, /) -> Driver: ...
+    def attach(self, log: Raft, is_paused: bool, sibling: Driver = ..., /) -> Outcome: ...
+    def report(self) -> Report: ...
     def start_work(self) -> None: ...
     def take_order(self) -> tuple[int, int, int, int, str, bytes] | None:
         """Blocks. Returns None once the driver is detached."""
@@ -214,8 +227,9 @@ class Release:
     """One release in a sandbox."""
 
     def __new__(
-        cls, world: World, functions: list[Any], callbacks: dict[str, object], /
+        cls, world: World, functions: list[Any], callbacks: dict[str, object], release: object = ..., /
     ) -> Release: ...
+    def deploy(self) -> Report: ...
     def call(self, body: bytes, is_command: bool, authority: int, /) -> tuple[int, bytes]: ...
     def advance(self, end_us: int, /) -> Any:
         """Returns None at the end, an order, or (is_of_timer, text) after a failure."""
@@ -364,6 +378,7 @@ def find_settings(
 def find_log_defaults() -> tuple[int, str, Any]: ...
 def check_directory(directory: bytes, services: list[str], /) -> tuple[int, str]: ...
 def make_solo_peers(directory: bytes, needs_port: bool, /) -> tuple[int, str]: ...
+def default_records_limit() -> int: ...
 def read_backup(
     path: bytes, function: Callable[[Txn], object], /
 ) -> tuple[int, str, str]: ...

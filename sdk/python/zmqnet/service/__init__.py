@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A replicated service as one class, on top of Client and Replica. A module uses only later ones:
 
-    backups       open_backup(), which reads a backup with a class
+    upgrades      rehearse() and check_upgrades(), which try a release on a copy of the data
+    backups       open_backup(), and other copies of a service's state in this process
     testing       Sandbox, which runs a class in a unit test
     opening       open() and open_all(), and their settings
     reports       sql() and export(), which run the command
@@ -11,16 +12,18 @@
     host          the thread that runs the replica while this worker is elected
     election      which worker that is: the locks and files in the service's directory
     process       what kind of process this is
-    replica       the running replica: a transactional log for each service, and its deploy
+    replica       the running replica: a transactional log for each service
     tasks         runs the attempts of tasks
 
     executor      runs each call as a transaction, and turns exceptions into outcomes
-    deadline      interrupts a call that runs too long
     admin         the requests of an import
     exchange      import
     deferred      set_timer(), cancel_timer() and enqueue()
-    deploy        how a release takes effect: new fields, indexes and migrations
-    state         `self` of a call, its commit, and removed fields
+    release       what the core's rollout calls: the schema, indexes and migrations
+    audit         reads all data with a class; changed defaults, and unknown fields
+    migrations    StoredData, on which a migration works
+    deadline      interrupts a call that runs too long
+    state         `self` of a call, and its commit
     definition    a class: its fields, tables, indexes and methods
     tables        Table and Index
     rows          the rows that a call has used, and their changes
@@ -40,7 +43,7 @@
     records       the codecs of classes with named fields
     values        the other codecs between Python's values and JSON
 
-The rules of timers, tasks and idempotency keys are in C, in src/service/core.
+The rules of timers, tasks, idempotency keys and rollouts are in C, in src/service/core.
 docs/reference/service-protocol.md has the formats, which the package for Node.js shares."""
 
 from .backups import Backup, open_backup
@@ -48,13 +51,15 @@ from .declarations import descending
 from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
-from .methods import PermanentFailure, Retry, command, context, migration, periodic, query, task
+from .methods import IfAbsent, Migration, PermanentFailure, Retry, command, context, migration
+from .methods import periodic, query, task
+from .migrations import StoredData, StoredFields, StoredTable, StoredWork
 from .opening import AsyncServices, Services, open, open_all
 from .operators import AsyncOperator, Operator
 from .replica import Leadership
 from .reports import export, sql
-from .state import delete_removed, removed
 from .tables import Index, Range, Table, View, index, table
+from .upgrades import Rehearsal, rehearse
 
 __all__ = [
     "AsyncOperator",
@@ -65,18 +70,25 @@ __all__ = [
     "CommandMethod",
     "Context",
     "Failed",
+    "IfAbsent",
     "Index",
     "Leadership",
     "Method",
+    "Migration",
     "Operator",
     "PermanentFailure",
     "QueryMethod",
     "Range",
+    "Rehearsal",
     "Retry",
     "Service",
     "ServiceWatch",
     "Services",
     "StoredAs",
+    "StoredData",
+    "StoredFields",
+    "StoredTable",
+    "StoredWork",
     "Table",
     "Task",
     "TaskFunction",
@@ -84,7 +96,6 @@ __all__ = [
     "cancel_timer",
     "command",
     "context",
-    "delete_removed",
     "descending",
     "enqueue",
     "export",
@@ -95,7 +106,7 @@ __all__ = [
     "open_backup",
     "periodic",
     "query",
-    "removed",
+    "rehearse",
     "set_timer",
     "sql",
     "table",

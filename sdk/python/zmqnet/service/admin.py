@@ -69,10 +69,8 @@ def perform(
         return None
     text = exchange.join_parts(store, member(request, "text", str, is_required=True))
     loader = exchange.Loader(store, definition, catalog, now_us)
-    for number, line in enumerate(text.split(b"\n"), member(request, "line", int) or 1):
-        try:
-            if line.strip():
-                loader.load(exchange.parse_line(line))
-        except (Mismatch, Refused) as error:
-            raise Refused(MALFORMED, f"line {number}: {error}") from None
+    try:
+        loader.load_text(text, member(request, "line", int) or 1)
+    except Mismatch as error:
+        raise Refused(MALFORMED, error) from None
     return None

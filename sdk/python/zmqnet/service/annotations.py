@@ -19,7 +19,7 @@ from pydantic.fields import FieldInfo
 from pydantic_core import from_json
 
 from . import schema, values
-from .methods import StoredAs
+from .methods import IfAbsent, StoredAs
 from .records import ArgumentRecord, Field, Record
 from .values import Codec, Mismatch, NoneType, Scope
 
@@ -41,6 +41,7 @@ SERIALIZERS = (pydantic.PlainSerializer, pydantic.WrapSerializer)
 SECRETS = (pydantic.Secret, pydantic.SecretStr, pydantic.SecretBytes)
 # These only tell pydantic how to parse, which the codecs have done already.
 PARSER_HINTS = (pydantic.Strict, pydantic.Discriminator, pydantic.FailFast, pydantic.Tag)
+OWN_NOTES = (IfAbsent, StoredAs)
 # Classes of pydantic that stand for a plain type with a validator.
 VALIDATED: dict[Annotation, type] = {
     pydantic.AwareDatetime: datetime.datetime,
@@ -121,6 +122,11 @@ def annotated(inner: Annotation, notes: list[object]) -> Annotation:
 def stored_name(name: str, annotation: Annotation) -> str:
     notes = split_annotated(annotation)[1]
     return next((note.name for note in notes if isinstance(note, StoredAs)), name)
+
+
+def if_absent(annotation: Annotation) -> IfAbsent | None:
+    notes = split_annotated(annotation)[1]
+    return next((note for note in notes if isinstance(note, IfAbsent)), None)
 
 
 def fields_of(cls: typing.Any) -> dict[str, Declared]:
@@ -224,7 +230,7 @@ class Compiler:
         raise place.refuse(f"a service cannot store or send values of the type {annotation!r}")
 
     def _annotated(self, inner: Annotation, notes: list[typing.Any], place: Place) -> Codec:
-        notes = [note for note in notes if not isinstance(note, (StoredAs, str, *PARSER_HINTS))]
+        notes = [note for note in notes if not isinstance(note, (*OWN_NOTES, str, *PARSER_HINTS))]
         if any(isinstance(note, SERIALIZERS) for note in notes):
             return self._custom(inner, annotated(inner, notes), place)
         codec = self._codec(inner, place)
@@ -382,6 +388,8 @@ class Compiler:
             if any(key == field.key for field in fields):
                 raise place.refuse(f"two fields of {name} are both stored as {key!r}")
             codec = self._codec(annotation, place.at(f".{field_name}"))
+            if self.use is Use.STORED and (note := if_absent(annotation)):
+                factory = with_default(annotation, note.value).factory
             fields.append(Field(field_name, key, codec, factory, is_needed))
         record = (ArgumentRecord if self.use is Use.ARGUMENT else Record)(name, cls, fields)
         self.records.append(record)

@@ -1,19 +1,27 @@
 # SPDX-License-Identifier: MIT
-"""open_backup(): a copy of a service's state in this process."""
+"""Copies of a service's state in this process: from a backup, an export or a data directory."""
 
 from __future__ import annotations
 
+import contextlib
 import os
+import pathlib
+import tempfile
 import time
 import typing
 
 from .. import _native as lib
-from ..results import Error, Path, check
-from .catalog import FORMAT, read_schema
+from ..node import Client
+from ..results import Error, NeverSent, Path, Refused, check
+from . import exchange
+from .catalog import FORMAT, Catalog, read_schema
 from .definition import Definition
+from .executor import FAILED, Reply
 from .methods import CommandMethod, P, QueryMethod, R, S
 from .opening import program_of
+from .store import Store
 from .testing import Sandbox
+from .values import Json, Mismatch
 
 
 class Backup(typing.Generic[S]):
@@ -70,6 +78,73 @@ def read_backup(path: Path, name: str) -> lib.World:
     if "import" in schema:
         raise Error(f"the data of {name} is incomplete, because an import had not finished")
     return worlds[0]
+
+
+def read_export(header: Json, lines: typing.Iterator[bytes]) -> lib.World:
+    """Stores the lines as they are. No class can check them, because they may have any version."""
+    world = lib.World(time_us := now_us())
+
+    def begin(store: Store) -> None:
+        exchange.check_line(header)
+        if header["format"] != FORMAT:
+            raise Mismatch("was written by a later zmqnet. Upgrade this package", "the file")
+        exchange.write_schema(store, header["version"], header["fields"])
+
+    def execute(body: bytes, store: Store, *_: int) -> Reply:
+        number, _newline, text = body.partition(b"\n")
+        try:
+            with exchange.reading_header():
+                if not number:
+                    begin(store)
+                else:
+                    catalog = Catalog({"fields": header["fields"], "indexes": []})
+                    exchange.Loader(store, None, catalog, time_us).load_text(text, int(number))
+        except (Mismatch, Refused, lib.WriteFailed) as error:
+            return FAILED, str(error).encode(errors="replace")
+        return 0, b""
+
+    def send(body: bytes) -> None:
+        code, why = release.call(body, True, lib.AUTHORITY_OPERATOR)
+        if code:
+            raise Error(why.decode(errors="replace") or lib.error_text(code))
+
+    release = lib.Release(world, [], {"execute": execute})
+    send(b"\n")
+    for number, text in exchange.batches(lines, is_export=True):
+        send(b"%d\n%b" % (number, text.encode()))
+    return world
+
+
+def read_directory(directory: pathlib.Path, name: str) -> lib.World:
+    """Takes a backup from the running replica. Of a stopped one, it reads the last snapshot."""
+    if not (log := directory / "log" / f"raft-{name}").is_dir():
+        raise Error(f"{directory} is not a data directory of {name}", lib.ECONFIG)
+    try:
+        client = Client(log=name, data_dir=directory)
+    except NeverSent:
+        if snapshots := sorted(log.glob("snapshot-*[0-9a-f]")):
+            return read_backup(snapshots[-1], name)
+        raise Error(
+            f"the replica in {directory} is not running, and has no snapshot. Start the installed "
+            "release, or name a backup",
+            lib.ECONFIG,
+        ) from None
+    with client, tempfile.TemporaryDirectory() as scratch:
+        client.backup(path := os.path.join(scratch, "backup"))
+        return read_backup(path, name)
+
+
+def read_source(source: Path, name: str) -> lib.World:
+    """`source` is a backup, an export or a data directory."""
+    if os.path.isdir(source):
+        return read_directory(pathlib.Path(source), name)
+    with contextlib.suppress(FileNotFoundError), open(source, "rb") as file:
+        if file.peek(4).removeprefix(b"\xef\xbb\xbf").startswith(b"{"):
+            header, lines = exchange.split_header(file)
+            if not header:
+                raise Error(f"{source} is not an export, because its first line is not the schema")
+            return read_export(header, lines)
+    return read_backup(source, name)
 
 
 def now_us() -> int:

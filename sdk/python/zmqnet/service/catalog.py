@@ -6,9 +6,7 @@ release can build and maintain every index, including those that its own class d
 
 from __future__ import annotations
 
-import hashlib
 import itertools
-import json
 import time
 import typing
 
@@ -17,28 +15,18 @@ from pydantic_core import to_json
 from .. import _native as lib
 from ..results import Refused
 from . import layout
-from .schema import Misfit, fields_in
+from .schema import Fields, Misfit
 from .store import Store, request
-from .values import Json, Mismatch, Type, from_text, show
+from .values import Json, Mismatch, from_text, show
 
 FORMAT = 1
 DUPLICATE = 409  # the code of a refusal by a unique index
 BATCH_SECONDS = 0.02  # of work on an index, for which commands have to wait
 BATCH_RECORDS_MAX = 4096
-
-
-def empty_schema(version: int) -> Json:
-    return {
-        "format": FORMAT,
-        "revision": "",
-        "version": version,
-        "fields": {},
-        "indexes": [],
-        "last_index_id": 0,
-        "dropped": [],
-        "members": {},
-        "failure": None,
-    }
+IMPORTING = (
+    "an import has not finished, so the service takes no calls. If the import was interrupted, run "
+    "it again"
+)
 
 
 def read_schema(store: Store) -> Json:
@@ -53,24 +41,22 @@ def parse_schema(text: bytes) -> Json:
         raise Misfit(str(mismatch.at("a default in the stored schema"))) from None
 
 
-def write_schema(store: Store, schema: Json) -> None:
-    """The new revision is a hash of the contents, which include the previous revision."""
-    revision = hashlib.sha256(to_json(schema)).hexdigest()[:16]
-    store.put(layout.SCHEMA, to_json({**schema, "revision": revision}))
-    store.put(layout.REVISION, revision.encode())
-    # A periodic command keeps its due time while any member announces it, so a rolling deploy does
-    # not restart its interval.
-    periodic = [
-        name for member in schema["members"].values() for name in member.get("periodic", ())
-    ]
-    request(store, {"admin": "follow", "held": "import" in schema, "periodic": periodic})
+def schema_text(version: int, fields: Fields, importing: Json = None) -> bytes:
+    schema = {"format": FORMAT, "version": version, "fields": fields}
+    return to_json({**schema, "import": importing} if importing else schema)
 
 
-def identity_of(declaration: Json) -> str:
-    """An index has no stored name, so renaming it in the class costs nothing."""
-    parts = [[p["path"], p["order"], p["descending"]] for p in declaration["parts"]]
-    identity = [declaration["table"], parts, declaration["unique"]]
-    return json.dumps(identity, separators=(",", ":"), ensure_ascii=False)
+def with_manifest(schema: Json, store: Store) -> Json:
+    """The stored schema, with the indexes and the members that the core keeps."""
+    manifest = request(store, {"admin": "manifest"})
+    own = {name: schema[name] for name in ("format", "version", "fields", "import") if name in schema}
+    return {**own, "indexes": manifest["indexes"], "members": manifest["members"]}
+
+
+def announced(schema: Json, name: str) -> list[list[str]]:
+    """The "queries" or the "services" of each member. `schema` comes from with_manifest()."""
+    infos = [member["info"] for member in schema["members"].values() if member.get("info")]
+    return [from_text(info.encode()).get(name, []) for info in infos]
 
 
 def split_row(record: bytes) -> tuple[bytes, bytes]:
@@ -80,13 +66,15 @@ def split_row(record: bytes) -> tuple[bytes, bytes]:
 
 
 class StoredIndex:
-    def __init__(self, stored: Json, row: Type) -> None:
+    def __init__(self, id: int, declaration: bytes, is_in_use: bool = True) -> None:
+        stored = from_text(declaration)
+        self.id = id
         self.table = stored["table"]
-        self.prefix = layout.index_prefix(stored["id"])
+        self.prefix = layout.index_prefix(id)
         self.is_unique = stored["unique"]
-        self.is_built = "cursor" not in stored
+        self.is_in_use = is_in_use
         self.columns = ", ".join(".".join(part["path"]) or "the row" for part in stored["parts"])
-        self._steps = [steps_of(part["path"], row) for part in stored["parts"]]
+        self._steps = [list(zip(part["path"], part["defaults"])) for part in stored["parts"]]
         self._orders = [part["order"] for part in stored["parts"]]
         self._directions = [part["descending"] for part in stored["parts"]]
 
@@ -138,46 +126,26 @@ class StoredIndex:
         if self.must_be_unique(values):
             self.check_unique(store, entry, values)
 
-    def build(self, store: Store, cursor: str) -> str | None:
-        """Indexes the next rows from `cursor` on. Returns the new cursor, or None at the end.
+    def reject(self, store: Store, error: Exception) -> None:
+        """A row does not fit. If the index is in use, this raises `error`. Otherwise the index
+        fails instead, because a release that is still starting must not break the running one."""
+        if self.is_in_use:
+            raise error
+        request(store, {"admin": "fail_index", "id": self.id, "error": str(error)})
+
+    def build(self, store: Store, cursor: bytes) -> bytes:
+        """Indexes the next rows from `cursor` on. Returns the new cursor, or b"" at the end.
         Commands maintain the index meanwhile, so a row behind the cursor is never missed."""
         prefix = layout.table_prefix(self.table)
-        for key, record in timed(store.scan(prefix + bytes.fromhex(cursor), layout.end_of(prefix))):
+        for key, record in timed(store.scan(prefix + cursor, layout.end_of(prefix))):
             if record is None:
-                return key[len(prefix) :].hex()
+                return key[len(prefix) :]
             key_text, row = split_row(record)
             try:
                 self.add(store, key[len(prefix) :], from_text(row))
             except Mismatch as mismatch:
                 raise mismatch.at(f"{self.table}[{key_text.decode()}]")
-        return None
-
-
-def steps_of(path: list[str], type_: Type) -> list[tuple[str, Json]]:
-    """Each name of the path, with the default for rows that are older than that field."""
-    steps = []
-    for name in path:
-        field = fields_in(type_).get(name, {})
-        steps.append((name, field.get("default")))
-        type_ = field.get("type", [])
-    return steps
-
-
-def check_defaults(index: Json, old_fields: Json, new_fields: Json) -> None:
-    """A row that lacks a field is indexed under the field's default. So the entries would become
-    wrong if a field that rows may lack got a default. Raises Misfit."""
-    table = index["table"]
-    for part in index["parts"]:
-        old, new = (fields[table]["type"][0]["item"] for fields in (old_fields, new_fields))
-        for name in part["path"]:
-            before = fields_in(old).get(name, {"optional": True})
-            after = fields_in(new).get(name, {})
-            if "optional" in before and before.get("default") != after.get("default"):
-                raise Misfit(
-                    f"{table}[].{'.'.join(part['path'])} cannot get a default while it is indexed. "
-                    "First deploy a release without that index to all replicas"
-                )
-            old, new = before.get("type", []), after.get("type", [])
+        return b""
 
 
 def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tuple[bytes, Json]]:
@@ -191,26 +159,18 @@ def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tupl
         yield key, record
 
 
-def delete_entries(store: Store, index_id: int) -> bool:
-    """Deletes one batch of the entries of a dropped index. Returns whether none are left."""
-    prefix = layout.index_prefix(index_id)
-    for key, record in timed(store.scan(prefix, layout.end_of(prefix))):
-        store.delete(key)
-        if record is None:
-            return False
-    return True
-
-
 class Catalog:
+    """`schema` comes from with_manifest()."""
+
     def __init__(self, schema: Json) -> None:
         self.schema = schema
-        self.version: int = schema["version"]
         fields = schema["fields"].items()
         self.defaults = {name: to_json(f["default"]) for name, f in fields if "default" in f}
-        self.indexes: dict[str, StoredIndex] = {}  # by identity_of()
+        self.indexes: dict[bytes, StoredIndex] = {}  # by declaration
         self.indexes_of: dict[str, list[StoredIndex]] = {}  # by the stored name of the table
         for stored in schema["indexes"]:
-            if "error" not in stored:
-                index = StoredIndex(stored, schema["fields"][stored["table"]]["type"][0]["item"])
-                self.indexes[identity_of(stored)] = index
+            if stored["state"] != "failed":
+                declaration = stored["declaration"].encode()
+                index = StoredIndex(stored["id"], declaration, stored["state"] == "in_use")
+                self.indexes[declaration] = index
                 self.indexes_of.setdefault(index.table, []).append(index)

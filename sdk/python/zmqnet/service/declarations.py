@@ -6,8 +6,9 @@ from __future__ import annotations
 import contextvars
 import typing
 
+from pydantic_core import from_json, to_json
+
 from . import layout
-from .catalog import identity_of
 from .records import Field, Record
 from .values import MISSING, TEXT_KINDS, Codec, Json, Mismatch, Scope, Tuple, Type
 
@@ -113,10 +114,11 @@ class IndexType:
         self.name = name
         self.table = table
         self.parts: list[Part] = []
-        self._paths: list[list[Field]] = []  # for each part, the fields that lead to its value
+        self.paths: list[list[Field]] = []  # for each part, the fields that lead to its value
         parts = [self._add_part(column) for column in columns]
-        self.declaration = {"table": table.stored_name, "parts": parts, "unique": is_unique}
-        self.identity = identity_of(self.declaration)
+        self.is_unique = is_unique
+        # This identifies the index. It has no name, so renaming an index in the class costs nothing.
+        self.declaration = to_json({"table": table.stored_name, "unique": is_unique, "parts": parts})
 
     def _add_part(self, column: Column) -> Json:
         codec, path = self.table.row, []
@@ -140,15 +142,19 @@ class IndexType:
             path.append(record.fields[name])
         part = Part(codec, f"{self.name}, {'.'.join(column._path_)}", column._is_descending_)
         self.parts.append(part)
-        self._paths.append(path)
+        self.paths.append(path)
         self.table.indexed_paths.add(column._path_)
-        stored_path = [field.key for field in path]
-        return {"path": stored_path, "order": part.order, "descending": part.is_descending}
+        return {
+            "path": [field.key for field in path],
+            "defaults": [from_json(field.default or b"null") for field in path],
+            "order": part.order,
+            "descending": part.is_descending,
+        }
 
     def project(self, row: object, scope: Scope) -> list[Json]:
         """For each part, the JSON of the row with only the field of that part. The other fields may
         still be invalid before the commit. Raises Mismatch."""
-        return [project(row, path, part, scope) for path, part in zip(self._paths, self.parts)]
+        return [project(row, path, part, scope) for path, part in zip(self.paths, self.parts)]
 
 
 def member_of(owner: object, name: str) -> object:

@@ -19,7 +19,7 @@ def set_timer(
     *args: P.args,
     **kwargs: P.kwargs,
 ) -> None:
-    """Schedules a command of the same service. Call it in a command or a migration:
+    """Schedules a command of the same service. Call it in a command:
 
         zmqnet.set_timer(f"order {id}", timedelta(minutes=15), Shop.expire, id)
 
@@ -51,7 +51,7 @@ def enqueue(task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
 
         zmqnet.enqueue(Shop.send_receipt, order.email)
 
-    Raises TypeError for wrong arguments, and RuntimeError outside of a command or a migration."""
+    Raises TypeError for wrong arguments, and RuntimeError outside of a command."""
     call = running_command("enqueue")
     signature = find(call, task, call.definition.tasks, "task")
     return call.store.enqueue(signature.name, signature.stored_call(signature.bind(args, kwargs)))

@@ -15,15 +15,15 @@ from pydantic_core import from_json, to_json
 
 from .. import _native as lib
 from .annotations import Compiler, Declared, Use, constant_default, fields_of, origin_of
-from .annotations import split_annotated, stored_name, type_hints, with_default
+from .annotations import if_absent, split_annotated, stored_name, type_hints, with_default
 from .declarations import IndexType, TableType
-from .methods import Code, CommandMethod, Method, Task, TaskFunction
+from .methods import Code, CommandMethod, Method, Migration, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
 from .values import ALWAYS_PARSES_BYTES, Json, Mismatch, Plain, Scope, dump, from_text
 
-SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
+SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to the fields of other releases
 INTERVAL_OF_PACKAGE = 2**64 - 1  # as in src/service/core/release.h
 
 
@@ -35,7 +35,9 @@ class Signature:
     ) -> None:
         self.name = name
         self.title = f"{cls.__name__}.{name}"
-        self.head = b'{"call":%b,"args":' % to_json(name)  # of its calls
+        self.since = method.since
+        self._stored_head = b'{"call":%b,"args":' % to_json(name)  # of its timers or tasks
+        self.head = self._stored_head  # of its calls
         self.function = method.function
         self.is_command = isinstance(method, CommandMethod)
         hints = type_hints(self.function, cls)
@@ -68,6 +70,20 @@ class Signature:
         self._has_defaults = any(field.default is not None for field in fields)
         self._is_plain = all(type(field.codec) is Plain for field in self.args.fields.values())
 
+    def set_version(self, version: int) -> None:
+        """Makes each call say which version of the data its caller has been written for."""
+        if self.since > version:
+            raise TypeError(
+                f"{self.title} has since={self.since}, but there is no "
+                f"@zmqnet.migration({self.since}). Add that migration, even if it does nothing"
+            )
+        head: dict[str, object] = {"call": self.name}
+        if version > 1:
+            head["version"] = version
+        if self.since:
+            head["since"] = self.since
+        self.head = to_json(head)[:-1] + b',"args":'
+
     def bind(self, args: tuple[object, ...], kwargs: dict[str, object]) -> dict[str, object]:
         """The arguments by name. The replica supplies the defaults of those that are missing."""
         if not kwargs and self._required_n <= len(args) <= len(self._positional):
@@ -90,6 +106,18 @@ class Signature:
         except Mismatch as mismatch:
             mismatch.path = mismatch.path.removeprefix(".") or "an argument"
             raise TypeError(f"{self.title}: {mismatch}") from None
+
+    def decode_args(self, call: Json) -> dict[str, object]:
+        """The arguments of a call that has been sent or stored. Raises Mismatch."""
+        scope = Scope()
+        scope.is_untrusted = True
+        if optional := call.get("optional"):
+            scope.ignorable = frozenset(name for name in optional if type(name) is str)
+        try:
+            args: dict[str, object] = self.args.plan.read(to_json(call.get("args", {})), scope)
+        except Mismatch as mismatch:
+            raise mismatch.at(self.name)
+        return args
 
     def _check_constructors(self, json: dict[str, Json], scope: Scope) -> None:
         """The replica constructs each record again, which runs __post_init__() a second time."""
@@ -127,7 +155,7 @@ class Signature:
         previous release can still run it after a rollback."""
         args = self.encode_args(given)
         optional = self._has_defaults and self.without_defaults(given)[1]
-        text = self.head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+        text = self._stored_head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
         try:  # checks the call now, because later there is no caller who could be told
             self.args.plan.read(args, Scope())
             if len(text) > ALWAYS_PARSES_BYTES:  # it is one level deeper than its arguments
@@ -194,9 +222,11 @@ class Definition:
         self.periodic = self._find_periodic(members)
         # As the core numbers them.
         self.functions: list[Signature] = [*self.signatures.values(), *self.tasks.values()]
-        self.declarations = [declaration_of(s, members[s.name]) for s in self.functions]
-        self.migrations = self._find_migrations(members.values())
+        self.declarations = [(*declaration_of(s, members[s.name]), s.since) for s in self.functions]
+        self.migrations = self._find_migrations(getattr(cls, name, None) for name in members)
         self.version = max(self.migrations, default=1)
+        for signature in self.functions:
+            signature.set_version(self.version)
 
         text = to_json(self.described)
         if len(text) > SCHEMA_BYTES_MAX:
@@ -205,7 +235,10 @@ class Definition:
                 f"{SCHEMA_BYTES_MAX}. Let a command fill the state"
             )
         source: Code = getattr(cls, "__zmqnet_code__")
-        self.code = source._replace(hash=hashlib.sha256(source.hash.encode() + text).hexdigest())
+        indexes = [index.declaration for index in self.indexes.values()]
+        migrations = [(m.version, m.code_hash) for m in self.migrations.values()]
+        parts = source.hash, text, indexes, migrations, self.declarations
+        self.code = source._replace(hash=hashlib.sha256(repr(parts).encode()).hexdigest())
 
     def note_origins(self, stored: Fields) -> None:
         """Tells the codecs which of the stored fields Node.js has created."""
@@ -221,6 +254,12 @@ class Definition:
             if isinstance(members.get(name), Index):
                 raise TypeError(
                     f"{self.name}.{name} is an index, not a field. Remove its annotation"
+                )
+            if if_absent(field.annotation):
+                raise TypeError(
+                    f"{self.name}.{name} cannot have IfAbsent, because a new service would also "
+                    "start with that value. To change its default, store the old value in a "
+                    f'migration, with data.fields.setdefault("{name}", ...)'
                 )
             if not field.factory:
                 example = "zmqnet.table()" if is_table(field.annotation) else "0"
@@ -305,15 +344,11 @@ class Definition:
         cron = self.periodic[self.functions[function].name].cron
         return cron.next_us(after_us) if cron else 0
 
-    def _find_migrations(
-        self, members: typing.Iterable[object]
-    ) -> dict[int, typing.Callable[[object], None]]:
-        found: dict[int, typing.Callable[[object], None]] = {}
-        for function in filter(inspect.isfunction, members):
-            if version := getattr(function, "__zmqnet_migration__", 0):
-                if version in found:
-                    raise TypeError(f"{self.name} has two migrations to version {version}")
-                found[version] = function
+    def _find_migrations(self, members: typing.Iterable[object]) -> dict[int, Migration]:
+        found: dict[int, Migration] = {}
+        for member in members:
+            if isinstance(member, Migration) and found.setdefault(member.version, member) != member:
+                raise TypeError(f"{self.name} has two migrations to version {member.version}")
         for version in found:
             if version < max(found) and version + 1 not in found:
                 raise TypeError(f"{self.name} lacks @zmqnet.migration({version + 1})")
@@ -321,7 +356,7 @@ class Definition:
 
 
 def declaration_of(signature: Signature, method: typing.Any) -> tuple[object, ...]:
-    """A struct zmqnet_function, as native/core.c reads it."""
+    """A struct zmqnet_function, as native/core.c reads it, except for `since`."""
     if isinstance(signature, TaskSignature):
         timeout_ms = math.ceil(round(1000 * signature.timeout, 3))
         limits = signature.attempts, timeout_ms, signature.concurrency, signature.rate or 0.0

@@ -9,7 +9,8 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
      claim again, so the latest of them takes the replica back.
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
-  4. While a dedicated process is there, only that is eligible."""
+  4. While a dedicated process is there, only that is eligible.
+  5. A process whose release cannot start leaves, if other code is there to take the replica back."""
 
 from __future__ import annotations
 
@@ -66,8 +67,8 @@ class Locks:
     def release(self, byte: int) -> None:
         self._control(fcntl.F_OFD_SETLK, fcntl.F_UNLCK, byte)
 
-    def is_held_by_other(self, byte: int) -> bool:
-        return self._control(fcntl.F_OFD_GETLK, fcntl.F_WRLCK, byte) != fcntl.F_UNLCK
+    def is_held_by_other(self, byte: int, bytes_n: int = 1) -> bool:
+        return self._control(fcntl.F_OFD_GETLK, fcntl.F_WRLCK, byte, bytes_n) != fcntl.F_UNLCK
 
     @contextlib.contextmanager
     def holding(self, byte: int) -> typing.Iterator[None]:
@@ -82,8 +83,8 @@ class Locks:
         if fd >= 0:
             os.close(fd)
 
-    def _control(self, command: int, kind: int, byte: int) -> int:
-        answer = fcntl.fcntl(self._fd, command, FLOCK.pack(kind, os.SEEK_SET, byte, 1, 0))
+    def _control(self, command: int, kind: int, byte: int, bytes_n: int = 1) -> int:
+        answer = fcntl.fcntl(self._fd, command, FLOCK.pack(kind, os.SEEK_SET, byte, bytes_n, 0))
         return int(FLOCK.unpack(answer)[0])
 
 
@@ -104,7 +105,7 @@ class Election:
         self._claim: dict[str, Json] = {}  # what this process writes into claim.json
         self._settled_at = 0.0
         self._is_dedicated = is_dedicated
-        self._announced = ""  # the revisions in replica.json, while we hold READY
+        self._announced: Json = None  # the schemas in replica.json, while we hold READY
         directory.mkdir(0o700, parents=True, exist_ok=True)
         self._begin()
 
@@ -118,7 +119,7 @@ class Election:
     def after_fork(self) -> None:
         """A worker has the code, and so the claim, of its parent."""
         self._locks.close()
-        self._announced = ""
+        self._announced = None
         if not self._is_dedicated:
             self._begin()
             if self.has_entered:
@@ -212,17 +213,16 @@ class Election:
         return self._has_won
 
     def announce(self, schemas: dict[str, Json]) -> None:
-        """The replica in this process is ready. `schemas` are by the name of the service."""
-        revisions = " ".join(schema["revision"] for schema in schemas.values())
-        if revisions != self._announced:
+        """The replica in this process is ready. `schemas` has those of the services that it executes."""
+        if schemas != self._announced:
             self._write("replica.json", {**self._code._asdict(), "schemas": schemas})
             self._locks.take(READY)
-            self._announced = revisions
+            self._announced = schemas
 
     def withdraw(self) -> None:
         """The replica is about to stop."""
         self._locks.release(READY)
-        self._announced = ""
+        self._announced = None
 
     def resign(self) -> None:
         self._locks.release(REPLICA)
@@ -234,11 +234,18 @@ class Election:
         record = self._read("replica.json")
         return bool(record) and (runs_any_code or record["hash"] == self._code.hash)
 
-    def last_schema(self, service: str) -> Json:
-        """The stored schema when the replica was last ready. None if its log has been removed."""
-        record = self._read("replica.json")
-        has_log = service in services_in(self.directory)
-        return record.get("schemas", {}).get(service) if record and has_log else None
+    def has_other_code(self) -> bool:
+        """Rule 5."""
+        own = byte_of(self._code.hash)
+        ranges = (CODES - 1, own), (own + 1, PARENTS)
+        return any(self._locks.is_held_by_other(low, high - low) for low, high in ranges)
+
+    def running_schema(self, service: str) -> Json:
+        """The stored schema, if another process is executing the service with other code."""
+        record = self._read("replica.json") if self._locks.is_held_by_other(READY) else None
+        if not record or record["hash"] == self._code.hash:
+            return None
+        return record.get("schemas", {}).get(service)
 
     # ---- a replica without a peers file ----
 

@@ -7,18 +7,22 @@ entries itself, so a client never writes raw records."""
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import re
 import typing
 import uuid
 
 from pydantic_core import from_json, to_json
 
-from ..results import Refused
-from . import deploy, foreign, layout
-from .catalog import FORMAT, Catalog, identity_of, read_schema, split_row, timed, write_schema
+from ..results import Error, Refused
+from . import foreign, layout
+from .catalog import FORMAT, Catalog, read_schema, schema_text, split_row, timed
 from .definition import Definition
 from .methods import ATTEMPTS_MAX, KEY_MAX
+from .release import merge
 from .rows import check_sizes
+from .schema import Fields
 from .store import Store, pages, request, stored_items
 from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, dump, format_time
 from .values import has_half_pair, show
@@ -28,6 +32,9 @@ DERIVED = (layout.INDEX, layout.PART)
 TIMER, PERIODIC, TASK = KINDS_OF_WORK = ("timer", "periodic", "task")
 PARTS_MAX = 128
 CONFLICT = 409
+# Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB.
+BATCH_CHARACTERS = 128 << 10
+END = {"type": "end"}
 
 # The members of each type of line, with their classes: the required ones, and the optional ones.
 OF_WORK = {"args": dict, "optional": list, "failures": int, "suspended": bool, "error": str}
@@ -38,7 +45,7 @@ MEMBERS: dict[str, tuple[dict[str, type], dict[str, type]]] = {
     "timer": ({"call": str, "due": str}, {**OF_WORK, "id": str, "key": str}),
     "periodic": ({"call": str, "due": str}, OF_WORK),
     "task": ({"call": str}, {**OF_WORK, "id": str, "due": str}),
-    "idempotency_key": ({"key": str, "time": str, "code": int, "hashes": list, "reply": str}, {}),
+    "idempotency_key": ({"key": str, "time": str, "code": int, "hashes": list, "reply": str}, {"version": int}),
     "end": ({}, {}),
 }
 CLASS_NAMES = {
@@ -113,6 +120,41 @@ def parse_line(text: bytes) -> Json:
         raise Mismatch(f"is not valid JSON: {why}", "it") from None
 
 
+def peek(line: bytes) -> Json:
+    """An invalid line gives an empty object here, and an error when it is loaded."""
+    with contextlib.suppress(Mismatch):
+        if type(json := parse_line(line)) is dict:
+            return json
+    return {}
+
+
+def batches(lines: typing.Iterator[bytes], is_export: bool) -> typing.Iterator[tuple[int, str]]:
+    """The number of the first line of each batch, and its text."""
+    first, text, has_ended = 1 + is_export, "", False
+    for number, line in enumerate(lines, first):
+        if has_ended and line.strip():
+            raise Error(f"line {number} follows the line of the type end")
+        if has_ended := has_ended or (b'"end"' in line and peek(line) == END):
+            continue
+        if text and len(text) + len(line) >= BATCH_CHARACTERS:
+            yield first, text
+            first, text = number, ""
+        try:
+            text += line.decode().rstrip("\n") + "\n"
+        except UnicodeDecodeError:
+            raise Error(f"line {number} is not valid UTF-8") from None
+    if is_export and not has_ended:
+        raise Error('the file is incomplete, because it does not end with {"type":"end"}')
+    yield first, text
+
+
+def split_header(lines: typing.Iterator[bytes]) -> tuple[Json, typing.Iterator[bytes]]:
+    """The line of the type schema, or None if the file is not an export, and the other lines."""
+    first = next(lines, b"").removeprefix(b"\xef\xbb\xbf")  # a byte order mark
+    header = peek(first)
+    return (header, lines) if header.get("type") == "schema" else (None, itertools.chain([first], lines))
+
+
 def join_parts(store: Store, text: str) -> bytes:
     """Returns whole lines. The line of a large record does not fit into one request. So a text that
     does not end with a newline is stored, until the rest arrives."""
@@ -157,28 +199,32 @@ def check_empty(store: Store, name: str) -> None:
         )
 
 
+@contextlib.contextmanager
+def reading_header() -> typing.Iterator[None]:
+    """The types in a header come from outside, so they may have any shape."""
+    try:
+        yield
+    except (LookupError, TypeError, AttributeError):
+        raise Mismatch("do not match the export format", 'the "fields" of the schema') from None
+
+
+def write_schema(store: Store, version: int, fields: Fields, importing: Json = None) -> None:
+    text = schema_text(version, fields, importing).decode()
+    request(store, {"admin": "set_schema", "version": version, "schema": text})
+    request(store, {"admin": "hold", "held": bool(importing)})
+
+
 def begin_import(store: Store, definition: Definition, id: str, header: Json) -> bool:
     """Returns False if it must be called again, to delete more of what an interrupted import has
     left behind. `header` is the line of the type schema, or None. Raises Misfit or Mismatch."""
-    schema = read_schema(store)
     check_empty(store, definition.name)
-    if header is None:
-        schema.update(format=FORMAT, version=definition.version, fields={})
-    elif check_line(header) == "schema":
-        schema.update({key: header[key] for key in MEMBERS["schema"][0]})
-    else:
+    if header is not None and check_line(header) != "schema":
         raise Mismatch("must have the type schema", "the header")
-    try:
-        schema["fields"] = deploy.merge(definition, schema)[0]
-        own = {index.identity for index in definition.indexes.values()}
-        schema["indexes"] = [index for index in schema["indexes"] if identity_of(index) in own]
-        Catalog(schema)
-    except (LookupError, TypeError, AttributeError):
-        raise Mismatch("do not match the export format", 'the "fields" of the schema') from None
-    deploy.check_next_migration(definition, schema)
-    write_schema(
-        store, {**schema, "failure": None, "import": {"id": id, "is_export": bool(header)}}
-    )
+    schema = header or {"format": FORMAT, "version": definition.version, "fields": {}}
+    with reading_header():
+        fields = merge(definition, schema)[0]
+        Catalog({"fields": fields, "indexes": []})
+    write_schema(store, definition.version, fields, {"id": id, "is_export": bool(header)})
 
     records = (pair for prefix in DATA + DERIVED for pair in store.scan(*layout.range_of(prefix)))
     for key, record in timed(records):
@@ -190,8 +236,7 @@ def begin_import(store: Store, definition: Definition, id: str, header: Json) ->
 
 def finish_import(store: Store) -> None:
     schema = read_schema(store)
-    del schema["import"]
-    write_schema(store, schema)
+    write_schema(store, schema["version"], schema["fields"])
 
 
 class Loader:
@@ -199,16 +244,26 @@ class Loader:
 
     An export may contain whatever a service can store: removed fields, rows from before a
     constraint was added, and work for functions of another release. In any other file, those are
-    mistakes."""
+    mistakes. Without a `definition`, the lines of an export are stored as they are."""
 
-    def __init__(self, store: Store, definition: Definition, catalog: Catalog, now_us: int) -> None:
+    def __init__(self, store: Store, definition: Definition | None, catalog: Catalog, now_us: int) -> None:
         self._store = store
         self._definition = definition
         self._catalog = catalog
         self._now_us = now_us
-        self._is_export = catalog.schema["import"]["is_export"]
-        self._fields = {field.key: field for field in definition.fields.values()}
-        self._tables = {table.stored_name: table for table in definition.tables.values()}
+        self._name = definition.name if definition else "the schema"
+        self._is_export = not definition or catalog.schema["import"]["is_export"]
+        self._fields = {f.key: f for f in definition.fields.values()} if definition else {}
+        self._tables = {t.stored_name: t for t in definition.tables.values()} if definition else {}
+
+    def load_text(self, text: bytes, first_number: int) -> None:
+        """Loads whole lines. Raises Mismatch with the number of the line."""
+        for number, line in enumerate(text.split(b"\n"), first_number):
+            try:
+                if line.strip():
+                    self.load(parse_line(line))
+            except (Mismatch, Refused) as error:
+                raise Mismatch(str(error), f"line {number}:") from None
 
     def load(self, line: Json) -> None:
         kind = check_line(line)
@@ -230,7 +285,7 @@ class Loader:
         if name not in names:
             noun = "table" if is_table else "ordinary field"
             known = f"Its {noun}s are stored as {', '.join(names)}" if names else "It has none"
-            raise Mismatch(f"has no {noun} {show(name)}. {known}", self._definition.name)
+            raise Mismatch(f"has no {noun} {show(name)}. {known}", self._name)
         return types[name]
 
     def _checked(self, codec: Codec, json: Json) -> Json:
@@ -274,14 +329,17 @@ class Loader:
                 if table.key.is_from_node:
                     foreign.check_integers(key)
             else:
-                row_key = encode_stored_key(key, stored_key)
+                row_key = layout.encode_stored_key(key, layout.orders_of(stored_key))
         except Mismatch as mismatch:
             raise Mismatch(mismatch.problem, f"a key of {name}") from None
         try:
             row = self._checked(table.row, row) if table else row
             self._add(layout.table_prefix(name) + row_key, b"%b\n%b" % (dump(key), dump(row)))
             for index in self._catalog.indexes_of.get(name, ()):
-                index.add(self._store, row_key, row)
+                try:
+                    index.add(self._store, row_key, row)
+                except (Mismatch, Refused) as error:
+                    index.reject(self._store, error)
         except Mismatch as mismatch:
             raise mismatch.at(f"{name}[{show(key)}]")
 
@@ -290,8 +348,8 @@ class Loader:
         call = {"call": name, "args": line.get("args", {})}
         if not name.isidentifier() or len(name) > KEY_MAX:
             raise Mismatch("is not the name of a function", show(name))
-        if not self._is_export:
-            self._check_call(kind, name, call["args"])
+        if self._definition and not self._is_export:
+            self._check_call(self._definition, kind, name, call["args"])
         if "optional" in line:
             call["optional"] = line["optional"]
 
@@ -318,8 +376,7 @@ class Loader:
                 raise Mismatch("appears twice in the file", what) from None
             raise Mismatch(f"does not match the export format: {refused}", what) from None
 
-    def _check_call(self, kind: str, name: str, args: Json) -> None:
-        definition = self._definition
+    def _check_call(self, definition: Definition, kind: str, name: str, args: Json) -> None:
         signature = (definition.tasks if kind == TASK else definition.commands).get(name)
         if not signature or (kind == PERIODIC and name not in definition.periodic):
             noun = {TIMER: "command", PERIODIC: "periodic command", TASK: "task"}
@@ -330,7 +387,7 @@ class Loader:
             raise mismatch.at(name)
 
     def _load_outcome(self, line: Json) -> None:
-        outcome = {name: line[name] for name in ("code", "hashes", "reply")}
+        outcome = {name: line[name] for name in ("code", "hashes", "reply", "version") if name in line}
         outcome.update(key=parse_key(line), time_us=max(parse_time(line, "time"), 0))
         self._put("put_key", outcome, f"the idempotency key {show(outcome['key'])}")
 
@@ -344,14 +401,6 @@ def is_part_of(json: Json, whole: Json) -> bool:
     if type(json) is list:
         return len(json) == len(whole) and all(map(is_part_of, json, whole))
     return bool(json == whole)
-
-
-def encode_stored_key(key: Json, type_: Json) -> bytes:
-    """For a table that the class no longer has."""
-    parts = key if type(key) is list else [key]
-    types = type_[0].get("items") or [type_] * len(parts)
-    orders = [next((b["kind"] for b in t if b["kind"] in layout.ORDERS), "") for t in types]
-    return b"".join(map(layout.encode_part, parts, orders))
 
 
 def id_of(line: Json) -> str:

@@ -6,12 +6,9 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import decimal
-import hmac
 import json
 import math
 import queue
-import secrets
-import traceback
 import typing
 
 from pydantic_core import from_json, to_json
@@ -20,16 +17,18 @@ from .. import _native as lib
 from .._answers import logger
 from .._threads import Mailbox
 from ..results import CODE_MAX, Refused, refusal_of
-from . import admin, deploy, layout
-from .catalog import Catalog, read_schema
+from . import admin, layout
+from .catalog import IMPORTING, Catalog, announced, read_schema, with_manifest
 from .deadline import DeadlineExceeded, Interruptible, Pool, Quarantine, Watchdog
 from .definition import Definition, Signature
 from .methods import KEY_MAX, Stamp
+from .release import merge
 from .schema import Misfit
 from .state import Call, StateClass
 from .store import Store
 from .transaction import NotYet
-from .values import HALF_PAIR, Json, Mismatch, Scope, UnknownField, has_half_pair, is_unicode, show
+from .values import HALF_PAIR, Json, Mismatch, UnknownField, has_half_pair, is_unicode, show
+from .values import text_of
 
 MALFORMED = 400
 NOT_YET = 501  # the caller tries again
@@ -37,7 +36,7 @@ FAILED = CODE_MAX
 ABORTED = (lib.ENOSPACE, lib.EABORTED)  # the statuses of a command that the library has failed
 
 SCHEMA_QUERY = b'{"schema":null}'
-QUERY_MEMBERS = frozenset({"call", "args", "optional"})
+QUERY_MEMBERS = frozenset({"call", "args", "optional", "version", "since"})
 COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
 FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
 ADMIN_QUERY_SECONDS = 10.0
@@ -86,8 +85,6 @@ class Executor:
         self.definition = definition
         self.revision: bytes | None = None  # of the schema, as the last call saw it
         self.last_error: BaseException | None = None  # only kept without a watchdog, for tests
-        # Only this process can have its leader run a step. No client knows the secret.
-        self._secret = secrets.token_hex(16)
         self._classes = StateClass(definition)
         self._context = context
         self._watchdog = watchdog
@@ -99,9 +96,6 @@ class Executor:
 
     def close(self) -> None:
         self._timer_threads.close()
-
-    def entry_of(self, step: Json) -> bytes:
-        return to_json({**step, "secret": self._secret})
 
     def execute(self, body: bytes, store: Store, stamp: Stamp, timeout: float) -> Reply:
         seconds = max(RUN_SECONDS_MIN, timeout - min(ANSWER_SECONDS, timeout / 4))
@@ -115,17 +109,13 @@ class Executor:
             return self._limited(seconds, run, message, store, stamp)[0]
         if authority == lib.AUTHORITY_TIMER:
             return NOT_YET, b"this release cannot read the stored call"
-        secret = str(message.get("secret")).encode() if type(message) is dict else b""
-        if not hmac.compare_digest(secret, self._secret.encode()):
-            return malformed(body)
-        title = self._title_of(message, store)
-        return self._attempt(title, seconds, self._step, message, store, stamp)
+        return malformed(body)
 
     def query(self, body: bytes, store: Store) -> Reply:
         """Returns CANNOT_APPLY for a query that another replica can answer."""
         message = parse(body)
         if message == {"schema": None}:
-            return 0, store.get(layout.SCHEMA) or b"null"
+            return self._attempt("the query", ADMIN_QUERY_SECONDS, show_schema, None, store, None)
         if store.authority() == lib.AUTHORITY_OPERATOR:
             return self._attempt(
                 "the request", ADMIN_QUERY_SECONDS, self._administer, message, store, None
@@ -133,8 +123,8 @@ class Executor:
         if not is_call(message, QUERY_MEMBERS):
             return malformed(body)
         name = message["call"]
-        if name in self.definition.queries:
-            store.enter(name)
+        if name in self.definition.queries and (refused := self._enter(message, store)):
+            return refused
         if body in self.quarantine:
             return FAILED, QUARANTINED.format(name, self.quarantine.seconds).encode()
         reply, was_interrupted = self._limited(math.inf, self._query, message, store, None)
@@ -216,13 +206,29 @@ class Executor:
 
     # ---- calls ----
 
-    def _enter(self, name: str, store: Store) -> None:
-        if name in self.definition.commands and (code := store.enter(name)):
+    def _enter(self, message: Json, store: Store) -> Reply | None:
+        """Returns the refusal, if the core refuses the call of a function that this release has."""
+        name, version, since = message["call"], message.get("version", 0), message.get("since", 0)
+        if not (code := store.enter(name, version, since)):
+            return None
+        own = (self.definition.commands.get(name) or self.definition.queries[name]).since
+        if code != NOT_YET:
             text = f"{name} is internal, so only the timers and tasks of the service can call it"
-            raise Refused(code, text)
+        elif max(version, 1) < own:
+            text = (
+                f"the meaning of {name} has changed with version {own} of the data, but the caller "
+                f"was written for version {max(version, 1)}. Upgrade the caller"
+            )
+        else:
+            text = (
+                f"the caller means {name} of version {since}, but the data still has version "
+                f"{self.definition.version}. Try again when the migration has finished"
+            )
+        return code, text.encode()
 
     def _command(self, message: Json, store: Store, stamp: Stamp) -> Reply:
-        self._enter(message["call"], store)
+        if message["call"] in self.definition.commands and (refused := self._enter(message, store)):
+            return refused
         catalog = self._current_catalog(store)
         signature = self._find(message["call"], self.definition.commands)
         call = Call(self._classes, store, catalog, stamp)
@@ -230,9 +236,9 @@ class Executor:
 
     def _query(self, message: Json, store: Store, _: None) -> Reply:
         catalog, name = self._current_catalog(store), message["call"]
-        members = catalog.schema["members"].values()
-        if name not in self.definition.queries and any(name in m["queries"] for m in members):
-            raise NotYet(f"another replica has the query {name}")
+        if name not in self.definition.queries:
+            if any(name in queries for queries in announced(catalog.schema, "queries")):
+                raise NotYet(f"another replica has the query {name}")
         signature = self._find(name, self.definition.queries)
         call = Call(self._classes, store, catalog, None)
         return 0, run(signature, call, decode_args(signature, message))
@@ -241,7 +247,8 @@ class Executor:
         key, name = message["key"], message["call"]
         if type(key) is not str or not 1 <= len(key) <= KEY_MAX:
             raise Refused(MALFORMED, f"a key must be a string of 1 to {KEY_MAX} characters")
-        self._enter(name, store)
+        if name in self.definition.commands and (refused := self._enter(message, store)):
+            return refused
         # The core answers a repeat, even if this release would no longer accept the call.
         sent = message.get("args", {})
         if store.is_repeat(key, spelling_of(name, sent), False):
@@ -331,7 +338,7 @@ class Executor:
         """Raises NotYet unless the program's code may run on this state."""
         catalog = self._stored_catalog(store)
         if "import" in catalog.schema:
-            raise NotYet(deploy.IMPORTING)
+            raise NotYet(IMPORTING)
         return catalog
 
     def _stored_catalog(self, store: Store) -> Catalog:
@@ -339,55 +346,32 @@ class Executor:
         revision = store.get(layout.REVISION)
         if revision != self.revision:
             self._catalog = self.revision = None  # in case the call is interrupted
-            self._adopt(read_schema(store))
+            self._adopt(store)
             self.revision = revision
         if not self._catalog:
             raise NotYet(self._why_not_yet)
         return self._catalog
 
-    def _adopt(self, schema: Json) -> None:
-        self._classes.removed_types.clear()
+    def _adopt(self, store: Store) -> None:
         self._why_not_yet = f"this release of {self.definition.name} is starting"
-        if not schema:
+        if not (schema := read_schema(store)):
             return
         try:
-            fields, merger = deploy.merge(self.definition, schema)
+            fields, merger = merge(self.definition, schema)
         except Misfit as misfit:
             self._why_not_yet = str(misfit)
             return
         if fields == schema["fields"]:
             merger.bind()
             self.definition.note_origins(fields)
-            self._catalog = Catalog(schema)
+            self._catalog = Catalog(with_manifest(schema, store))
 
-    def _title_of(self, step: Json, store: Store) -> str:
-        if step["step"] != "migrate":
-            return f"the step {step['step']}"
-        version = read_schema(store)["version"] + 1
-        function = self.definition.migrations.get(version)
-        return f"migration {version}" + (f" ({function.__name__})" if function else "")
 
-    def _step(self, message: Json, store: Store, stamp: Stamp) -> Reply:
-        def migrate(version: int) -> None:
-            call = Call(self._classes, store, self._current_catalog(store), stamp)
-            if version not in self.definition.migrations:
-                raise NotYet("the leader's release does not have the migration")
-            call.is_migration = True
-            try:
-                self.definition.migrations[version](call.state)
-                call.commit()
-            except Refused as refused:
-                raise RuntimeError(f"it was refused with {refused.code}: {refused}") from refused
-            finally:
-                call.end()
-
-        try:
-            deploy.perform(message, read_schema(store), store, migrate)
-        except (Refused, Mismatch) as error:
-            if message["step"] != "build":
-                raise
-            return FAILED, str(error).encode(errors="replace")
+def show_schema(_message: None, store: Store, _stamp: None) -> Reply:
+    """Uses the module `json`, because a default from Node.js may have half of a surrogate pair."""
+    if not (text := store.get(layout.SCHEMA)):
         return 0, b"null"
+    return 0, json.dumps(with_manifest(json.loads(text), store), separators=(",", ":")).encode()
 
 
 def parse(body: bytes) -> Json:
@@ -408,20 +392,21 @@ def is_call(message: Json, members: frozenset[str]) -> bool:
         and type(message.get("call")) is str
         and type(message.get("args", {})) is dict
         and type(message.get("optional", [])) is list
+        and is_version(message.get("version", 0))
+        and is_version(message.get("since", 0))
     )
 
 
+def is_version(json: Json) -> bool:
+    return type(json) is int and 0 <= json < 1 << 32
+
+
 def decode_args(signature: Signature, message: Json) -> dict[str, object]:
-    scope = Scope()
-    scope.is_untrusted = True
-    if optional := message.get("optional"):
-        scope.ignorable = frozenset(name for name in optional if type(name) is str)
     try:
-        args: dict[str, object] = signature.args.plan.read(to_json(message.get("args", {})), scope)
+        return signature.decode_args(message)
     except Mismatch as mismatch:
         code = NOT_YET if isinstance(mismatch, UnknownField) else MALFORMED
-        raise Refused(code, mismatch.at(signature.name)) from None
-    return args
+        raise Refused(code, mismatch) from None
 
 
 def decode_stored_args(signature: Signature, message: Json) -> dict[str, object]:
@@ -450,12 +435,6 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
         raise
     finally:
         call.end()
-
-
-def text_of(error: BaseException) -> str:
-    if isinstance(error, Mismatch):
-        return str(error)
-    return traceback.format_exception_only(type(error), error)[-1].strip()
 
 
 def refusal(error: BaseException) -> Reply | None:

@@ -277,8 +277,11 @@ class Service(Handle[S]):
         400        An argument violates a constraint.
         403        The command is internal.
         409        The command would violate a unique index.
+        410        The command with this idempotency key has run before its `since`, so its result
+                   is unavailable.
         422        The idempotency key was already used for a different call.
-        501        The leader's release still lacked the command when the timeout expired."""
+        501        When the timeout expired, the leader's release still lacked the command, or gave
+                   it another meaning."""
         call, client = self._call(method, args, kwargs), self._hosted.client
         while call.must_wait():
             pause(OPENING_POLL_SECONDS)

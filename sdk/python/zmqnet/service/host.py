@@ -27,10 +27,11 @@ from ..health import Health
 from ..peers import Peers
 from ..results import Error, NoLeader, check
 from ..watch import is_outage
-from . import deploy, process
+from . import process
 from .election import SEVERAL, Election, services_in
 from .executor import SCHEMA_QUERY, capture_context
 from .methods import Code
+from .release import merge
 from .replica import ASK_SECONDS, STARTING, Hosted, RunningReplica, Settings
 from .schema import Misfit
 
@@ -144,8 +145,9 @@ class Host:
         checks again, because this copy of the schema may be out of date."""
         try:
             for service in self.services:
-                if schema := election.last_schema(service.program):
-                    deploy.merge(service.definition, schema)
+                schema = election.running_schema(service.program)
+                if schema and schema["version"] >= service.definition.version:
+                    merge(service.definition, schema)
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
 
@@ -232,8 +234,7 @@ class Host:
         while not self._is_closing_within(seconds):
             seconds = POLL_SECONDS if self.is_ready else OPENING_POLL_SECONDS
             try:
-                if self._turn():
-                    seconds = 0
+                self._turn()
             except Exception as error:
                 is_final = not self.is_ready or self.settings.is_dedicated  # which is restarted
                 if not is_final or not self.is_awaited:
@@ -253,26 +254,21 @@ class Host:
             return False
         return True
 
-    def _turn(self) -> bool:
-        """Returns whether there is more to do at once."""
+    def _turn(self) -> None:
         if process.is_unborn():
-            return False
+            return
         if self._election and (not self.settings.is_candidate or process.is_in_pool()):
             self._leave()
         self._follow_peers()
-        has_progressed = False
         if self._election:
-            has_progressed = self._take_part(self._election)
+            self._take_part(self._election)
         elif not self.is_ready:
             self._ask_service()
         if not self.is_ready:
-            self._explain_wait(has_progressed)
-        return has_progressed
+            self._explain_wait()
 
-    def _explain_wait(self, has_progressed: bool) -> None:
-        if has_progressed:  # a report would be out of date, and would delay the next step
-            self._health = None
-        elif time.monotonic() > self._health_at:
+    def _explain_wait(self) -> None:
+        if time.monotonic() > self._health_at:
             only = self.services[0] if len(self.services) == 1 else None
             with contextlib.suppress(Error):
                 self._health = self.health(only, ASK_SECONDS)
@@ -321,7 +317,7 @@ class Host:
             return any(s.leader_jobs for s in ours) and not any(s.leader_jobs for s in theirs)
         return self._opened_ns > other._opened_ns
 
-    def _take_part(self, election: Election) -> bool:
+    def _take_part(self, election: Election) -> None:
         if not election.has_entered:
             election.enter(self.settings.name, self._programs)
         siblings = self._siblings()
@@ -337,8 +333,8 @@ class Host:
         self._has_competed = True
 
         if self.running:
-            return self._tend(self.running, election)
-        if not self.is_ready:
+            self._tend(self.running, election)
+        elif not self.is_ready:
             why = election.why_not or "another worker runs the replica"
             self.waits_for = f"it is waiting for its replica, because {why}"
             is_about_to_win = is_eligible and any(
@@ -346,7 +342,6 @@ class Host:
             )
             if not self.settings.is_dedicated and not is_about_to_win:
                 self.is_ready = election.is_other_ready(not is_eligible)
-        return False
 
     def _start(self) -> RunningReplica:
         try:
@@ -358,15 +353,16 @@ class Host:
                 error.args = (f"{error}. Without `name` or ZMQNET_NAME, a replica is called solo",)
             raise
 
-    def _tend(self, running: RunningReplica, election: Election) -> bool:
-        has_progressed = running.tend()
+    def _tend(self, running: RunningReplica, election: Election) -> None:
+        running.tend()
+        if not self.is_ready and (why := running.why_unfit()) and election.has_other_code():
+            raise Error(why, lib.ECONFIG)
         self.waits_for = running.waits_for
         if running.is_ready:
             election.announce(running.schemas())
             self.is_ready = True
         if self.is_ready and self._startup.has_ended():
             running.start_work(self._loop)
-        return has_progressed
 
     def _resign(self) -> None:
         if self._election:

@@ -9,15 +9,16 @@ import decimal
 import typing
 
 from .. import _native as lib
-from .values import HALF_PAIR, TEXT_KINDS, Json, Mismatch, show
+from .values import HALF_PAIR, TEXT_KINDS, Json, Mismatch, Type, show
 
 SCHEMA = b"s"
-REVISION = b"r"  # a hash of the schema, so that a call notices a change without reading it
+REVISION = b"r"  # changes with the schema or the manifest, so a call need not read those
 FIELD = b"f"
 TABLE = b"t"
 INDEX = b"i"
 PART = b"p"  # of a long line, during an import
-# The service core (src/service/core/store.h) owns the keys that begin with b, e, k, n, q and w.
+# The service core (src/service/core/store.h) owns the keys that begin with b, c, e, k, m, n, q and w.
+# It also writes the schema and the revision.
 
 # The first byte of an ascending part that is a time. src/records/key_part.h describes the parts.
 INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])
@@ -76,6 +77,26 @@ def encode_part(json: Json, order: str = "", is_descending: bool = False) -> byt
         raise Mismatch(HALF_PAIR) from None
     except OverflowError:
         raise Mismatch("is too large or too small a number for a key") from None
+
+
+def orders_of(key_type: Type) -> list[str]:
+    """The `order` of each part of a table's key, by the key's type in the stored schema."""
+    parts = key_type[0].get("items") or [key_type]
+    return [next((b["kind"] for b in part if b["kind"] in ORDERS), "") for part in parts]
+
+
+def encode_stored_key(key: Json, orders: list[str]) -> bytes:
+    """Encodes the JSON of a table's key without the help of a class."""
+    parts = key if type(key) in (list, tuple) else [key]
+    if not any(orders):
+        return b"".join(map(encode_part, parts))
+    if len(parts) != len(orders):
+        raise Mismatch(f"must have {len(orders)} parts, but it is {show(key)}")
+    try:
+        return b"".join(map(encode_part, parts, orders))
+    except (ValueError, ArithmeticError):
+        kinds = ", ".join(filter(None, orders))
+        raise Mismatch(f"is {show(key)}, which is not a valid {kinds}") from None
 
 
 def kind_and_data(value: typing.Any) -> tuple[int, object]:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What the class of a service is written with: the decorators, StoredAs, and context()."""
+"""What the class of a service is written with: the decorators, annotations, and context()."""
 
 from __future__ import annotations
 
@@ -23,6 +23,9 @@ from typing_extensions import Concatenate, ParamSpec, Self
 from .. import _native as lib
 from .cron import Cron
 from .values import HALF_PAIR, is_unicode
+
+if typing.TYPE_CHECKING:
+    from .migrations import StoredData
 
 S = typing.TypeVar("S")
 P = ParamSpec("P")
@@ -59,6 +62,12 @@ def check_key(key: str) -> str:
     return key
 
 
+def check_since(since: int | None) -> int:
+    if since is not None and (type(since) is not int or since < 2):
+        raise TypeError(f"`since` must be the number of a migration, such as 2, not {since!r:.60}")
+    return since or 0
+
+
 class Code(typing.NamedTuple):
     """The source of a class, as it was when this process loaded it."""
 
@@ -70,8 +79,11 @@ class Method(typing.Generic[S, P, R]):
     """A command or a query of the service class S. On an instance it behaves as the plain method,
     so the methods of a service can call each other."""
 
-    def __init__(self, function: typing.Callable[Concatenate[S, P], R]) -> None:
+    def __init__(
+        self, function: typing.Callable[Concatenate[S, P], R], since: int | None = None
+    ) -> None:
         self.function = plain(function)
+        self.since = check_since(since)  #: The migration that last changed its meaning, or 0.
         self.__doc__ = function.__doc__
 
     def __set_name__(self, owner: type, name: str) -> None:
@@ -112,12 +124,12 @@ def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S,
 
 @typing.overload
 def command(
-    *, internal: bool
+    *, internal: bool = False, since: int | None = None
 ) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
     ...
 
 
-def command(function: typing.Any = None, *, internal: bool = False) -> typing.Any:
+def command(function: typing.Any = None, *, internal: bool = False, since: int | None = None) -> typing.Any:
     """Marks a method that changes the state. Its parameters and its result need types.
 
     The leader runs the commands one at a time, each as a transaction. If a command raises an
@@ -130,30 +142,50 @@ def command(function: typing.Any = None, *, internal: bool = False) -> typing.An
     those.
 
     With `@command(internal=True)`, only the service's own timers and tasks can call the command.
-    Any other caller gets Refused with the code 403."""
+    Any other caller gets Refused with the code 403.
+
+    `since=N` says that the meaning of the arguments or of the result has changed with migration N.
+    Calls from older releases are then refused with 501, and that migration must convert or discard
+    the command's stored timers."""
     if function is None:
-        return lambda function: command_of(function, internal)
-    return command_of(function, internal)
+        return lambda function: command_of(function, internal, since)
+    return command_of(function, internal, since)
 
 
 def command_of(
-    function: typing.Callable[Concatenate[S, P], R], is_internal: bool
+    function: typing.Callable[Concatenate[S, P], R], is_internal: bool, since: int | None
 ) -> CommandMethod[S, P, R]:
     if type(is_internal) is not bool:
         raise TypeError(f"`internal` must be True or False, not {is_internal!r}")
-    method = CommandMethod(function)
+    method = CommandMethod(function, since)
     method.is_internal = is_internal
     return method
 
 
+@typing.overload
 def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]:
+    ...
+
+
+@typing.overload
+def query(
+    *, since: int | None = None
+) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], QueryMethod[S, P, R]]:
+    ...
+
+
+def query(function: typing.Any = None, *, since: int | None = None) -> typing.Any:
     """Marks a method that only reads the state. It runs at any one replica, and sees every command
-    that was acknowledged before the call. It is interrupted after `run_timeout` of open()."""
-    return QueryMethod(function)
+    that was acknowledged before the call. It is interrupted after `run_timeout` of open().
+
+    See command() for `since`."""
+    if function is None:
+        return lambda function: QueryMethod(function, since)
+    return QueryMethod(function, since)
 
 
 def periodic(
-    schedule: Duration | str, /, *, timezone: str | None = None, internal: bool = True
+    schedule: Duration | str, /, *, timezone: str | None = None, internal: bool = True, since: int | None = None
 ) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
     """Marks a command that runs by itself. All of its parameters need defaults.
 
@@ -165,6 +197,7 @@ def periodic(
     timezone  The IANA time zone of a cron expression. The default is UTC. A daily command runs
               exactly once on the days on which the clocks change.
     internal  If False, clients can call the command too.
+    since     See command().
 
     Restarts and later deploys keep the schedule. A failed run is retried until the next run is due,
     and never ends the schedule. After an outage the command runs once, however many runs it has
@@ -182,7 +215,7 @@ def periodic(
             raise ValueError(f"an interval must be from 10 ms to 10 years, not {schedule}")
 
     def mark(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
-        method = command_of(function, internal)
+        method = command_of(function, internal, since)
         method.interval_us, method.cron = interval_us, cron
         return method
 
@@ -262,6 +295,7 @@ class TaskFunction(typing.Generic[P]):
     concurrency: int
     attempts: int
     rate: float | None
+    since: int
 
     def __repr__(self) -> str:
         return self.function.__qualname__
@@ -278,6 +312,7 @@ def task(
     concurrency: int = 10,
     attempts: int = lib.WORK_ATTEMPTS,
     rate: float | None = None,
+    since: int | None = None,
 ) -> typing.Callable[[typing.Callable[Concatenate[Task, P], object]], TaskFunction[P]]:
     """Marks a function in a service's class as a task. A task may have side effects, and may be
     async.
@@ -298,6 +333,8 @@ def task(
                  jitter. The default of 110 lasts for about three days.
     rate         How many attempts of this function may start per second. By default there is no
                  limit.
+    since        The migration with which the meaning of the arguments has changed. That migration
+                 must convert or discard the stored tasks.
 
     The function can raise Retry or PermanentFailure to choose what follows its failure."""
     if callable(timeout) or hasattr(timeout, "__func__"):
@@ -317,28 +354,54 @@ def task(
         is_generator = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
         if not isinstance(function, types.FunctionType) or is_generator:
             raise TypeError(f"a task must be a plain or an async function, not {function!r}")
-        return TaskFunction(function, seconds, concurrency, attempts, rate)
+        return TaskFunction(function, seconds, concurrency, attempts, rate, check_since(since))
 
     return mark
 
 
-def migration(
-    version: int,
-) -> typing.Callable[[typing.Callable[[S], None]], typing.Callable[[S], None]]:
-    """`@migration(2)` marks the method that takes the data from version 1 to version 2.
+@dataclasses.dataclass(frozen=True, eq=False)
+class Migration:
+    """A function that is marked with @migration."""
 
-    A migration is one transaction. It runs once, when every member has a release that contains it.
-    After it has committed, releases without it are refused. A new service starts at the version of
-    its last migration, and does not run any."""
+    version: int  #: Of the data that the function produces.
+    function: types.FunctionType
+    code_hash: str  #: Changes with the function's source.
+
+
+def migration(version: int) -> typing.Callable[[typing.Callable[[StoredData], None]], Migration]:
+    """Marks the function in a service's class that converts the data to this version.
+
+        @zmqnet.migration(2)
+        @staticmethod
+        def add_currency(data: zmqnet.StoredData) -> None:
+            data.table("orders").update(lambda row: {**row, "currency": "EUR"})
+
+    The function receives what is stored as plain JSON, and must not use the classes of the service.
+    So it gives the same result in every later release. It may run again after a failure, so it must
+    have no other effects.
+
+    The first member that has the migration runs it inside of open(), while commands wait. If it
+    fails, nothing changes. Otherwise, releases without it run no more calls. A new service starts
+    at the version of its last migration, and does not run any."""
     if type(version) is not int or version < 2:
         raise TypeError(
             "a migration names the version of the data that it produces. The data starts at "
             "version 1, so the first migration is @zmqnet.migration(2)"
         )
 
-    def mark(function: typing.Callable[[S], None]) -> typing.Callable[[S], None]:
-        setattr(plain(function), "__zmqnet_migration__", version)
-        return function
+    def mark(given: typing.Callable[[StoredData], None]) -> Migration:
+        function = plain(given.__func__ if isinstance(given, staticmethod) else given)
+        parameters = inspect.signature(function).parameters
+        if len(parameters) != 1 or "self" in parameters:
+            raise TypeError(
+                f"{function.__qualname__} must have the single parameter `data: zmqnet.StoredData`. "
+                "A migration has no `self`, because it must still work after the classes have "
+                'changed again. Convert the plain rows, as in data.table("orders").update(convert)'
+            )
+        # The module's hash covers the helper functions, and the digest covers a function from exec().
+        source = read_code(Migration, function.__globals__).hash + function.__qualname__
+        digest = hashlib.sha256(source.encode() + digest_of(function.__code__))
+        return Migration(version, function, digest.hexdigest())
 
     return mark
 
@@ -352,8 +415,18 @@ class StoredAs:
     name: str
 
 
+@dataclasses.dataclass(frozen=True, eq=False)  # `typing` caches equal annotations, and False == 0
+class IfAbsent:
+    """The value of a field in the stored rows that lack it. Declare it when you change a default,
+    because the rows that are older than the field must keep their value:
+
+    is_enforced: Annotated[bool, zmqnet.IfAbsent(False)] = True"""
+
+    value: object
+
+
 def plain(function: object) -> types.FunctionType:
-    if isinstance(function, (Method, TaskFunction)):
+    if isinstance(function, (Method, TaskFunction, Migration)):
         raise TypeError(
             f"{function!r} can have only one decorator of zmqnet. @periodic replaces @command, and "
             "a periodic command can enqueue a task"
@@ -389,7 +462,12 @@ def read_code(cls: type, names: dict[str, typing.Any]) -> Code:
 
 
 def digest_of(code: types.CodeType) -> bytes:
-    constants = [digest_of(c) if isinstance(c, types.CodeType) else c for c in code.co_consts]
+    def stable(constant: object) -> object:
+        if isinstance(constant, frozenset):  # whose order differs between processes
+            return sorted(map(repr, constant))
+        return digest_of(constant) if isinstance(constant, types.CodeType) else constant
+
+    constants = list(map(stable, code.co_consts))
     return hashlib.sha256(repr((code.co_code, code.co_names, constants)).encode()).digest()
 
 
@@ -405,16 +483,10 @@ class Stamp(typing.NamedTuple):
 
 
 class Context:
-    """Information about the running call, from context(). A query can read only `version`."""
+    """Information about the running call, from context()."""
 
-    def __init__(self, stamp: Stamp | None, version: int) -> None:
+    def __init__(self, stamp: Stamp | None) -> None:
         self._stamp = stamp
-        self._version = version
-
-    @property
-    def version(self) -> int:
-        """The version of the data: 1, or the number of the last migration that has committed."""
-        return self._version
 
     @property
     def time(self) -> datetime.datetime:
@@ -454,7 +526,7 @@ running: contextvars.ContextVar[typing.Any] = contextvars.ContextVar("call")  # 
 
 
 def context() -> Context:
-    """The context of the running command, query or migration. Raises RuntimeError elsewhere."""
+    """The context of the running command or query. Raises RuntimeError elsewhere."""
     try:
         call = running.get()
     except LookupError:
@@ -462,4 +534,4 @@ def context() -> Context:
             "zmqnet.context() works only while a service runs a call. In a test, make the call "
             "through zmqnet.testing.Sandbox"
         ) from None
-    return Context(call.stamp, call.catalog.version)
+    return Context(call.stamp)

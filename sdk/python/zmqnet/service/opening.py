@@ -70,6 +70,7 @@ def open(
     backups: BackupSchedule | None = None,
     records_bytes_max: int | None = None,
     paused: bool | None = None,
+    upgrade_backup: bool = True,
     stop_snapshot_timeout: float = 10,
 ) -> Service[S]:
     """Open the service that a class defines, and return a Service for calling it.
@@ -105,6 +106,7 @@ def open(
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
     paused             If True, this replica runs no timers and no tasks. Set it at every replica,
                        because any member can become the leader.
+    upgrade_backup     If False, the old data is not backed up before a migration takes effect.
 
     See Replica for the other options. An option that is None is taken from its environment
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
@@ -120,8 +122,10 @@ def open(
     Commands and queries see the context variables as they were when open() was called, including
     the `decimal` context.
 
-    Raises TypeError if the class cannot be a service. Raises Error if the class would misread the
-    stored data, if the replica cannot start, or if `ready_timeout` expires."""
+    Raises TypeError if the class cannot be a service. Raises Error if the replica cannot start, or
+    if `ready_timeout` expires. If the class does not fit the stored data, or its migration fails,
+    open() raises Error at the only voter, and where another worker can take the replica back. Any
+    other replica keeps voting, and open() keeps waiting."""
     options = dict(locals())
     return open_all(options.pop("service"), **options)[service]
 
@@ -147,7 +151,7 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     definitions = [Definition(cls) for cls in services]
     options = DEFAULTS | options
     to_ms(options["timeout"])
-    check_flags(replica=options["replica"], wait=options["wait"])
+    check_flags(replica=options["replica"], wait=options["wait"], upgrade_backup=options["upgrade_backup"])
     limit = options["ready_timeout"]
     if limit is not None and not (isinstance(limit, (int, float)) and limit >= 0):
         raise ValueError(f"`ready_timeout` must be a number of seconds or None, not {limit!r}")
@@ -297,6 +301,7 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
         records_bytes_max=records_bytes_max,
         run_timeout=own("run_timeout") or RUN_TIMEOUT_SECONDS,
         is_paused=flag("paused", own("paused")),
+        upgrade_backup=options["upgrade_backup"],
     )
 
 

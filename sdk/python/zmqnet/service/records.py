@@ -30,8 +30,8 @@ class Field:
         self.codec = codec
         self.factory = factory  # of the default that the class declares
         self.is_required = is_required
-        # The JSON of its default, if that is constant. For a stored field, Record.bind() replaces
-        # it by the default with which the field was first stored.
+        # The JSON of its default, if that is constant. For a stored field, this is the value that it
+        # has where it is absent, and Record.bind() replaces it by that of the stored schema.
         self.default: bytes | None = None
 
     def is_default(self, json: Json) -> bool:
@@ -198,6 +198,8 @@ class Record(Codec):
                 raise Mismatch(f"is not a field of {self.name}, so it would be lost", f".{name}")
 
     def fill(self, values: dict[str, object], field: Field, scope: Scope) -> None:
+        if field in scope.must_be_present:
+            raise Mismatch(scope.must_be_present[field])
         if field.default is not None:
             values[field.name] = field.codec.decode(from_json(field.default), scope)
         elif field.is_required or self.cls is not dict:

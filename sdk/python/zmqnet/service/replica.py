@@ -8,44 +8,37 @@ import atexit
 import contextlib
 import contextvars
 import dataclasses
-import logging
 import pathlib
 import queue
 import time
 import typing
 
-from pydantic_core import from_json, to_json
-
 from .. import _native as lib
 from .._answers import logger
 from .._handle import Handle
-from .._inbox import Message
 from .._threads import Mailbox, locked
 from ..log import BackupSchedule, Log
 from ..node import Client
 from ..replica import Replica
-from ..results import Error, NeverSent, Refused, check
+from ..results import Error, NeverSent, check
 from ..status import LogEvent
-from . import deploy
+from .catalog import IMPORTING, announced, parse_schema
 from .deadline import Watchdog
-from .catalog import parse_schema
 from .definition import Definition
-from .executor import ABORTED, FAILED, SCHEMA_QUERY, Executor, Reply
+from .executor import SCHEMA_QUERY, Executor, Reply
 from .methods import Stamp
+from .release import Release, Report
 from .schema import Misfit
 from .tasks import Runner
 from .values import Json
 
-# Only replicas may send on this channel. It carries steps to the leader.
-STEPS_CHANNEL = 254
-STEP_SECONDS = lib.TIMEOUT_MAX_MS / 1000  # which limits a migration
 # The timeout of the replica's own calls. It is short, so that the host soon notices a close().
 ASK_SECONDS = 1.0
-REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replica is joining
+REVIEW_SECONDS = 1.0  # during an import
 RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the local replica
 RESTART_POLL_SECONDS = 0.05
 STARTING = "the service is starting"
-STATELESS_ROLES = ("witness", "none")
+UNFIT = ("failed", "refused", "outdated")  # the standings that waiting may not change
 
 
 @dataclasses.dataclass
@@ -96,6 +89,7 @@ class Hosted:
     records_bytes_max: int
     run_timeout: float
     is_paused: bool
+    upgrade_backup: bool
     client: Client = dataclasses.field(init=False)
     caller: object = None  # the Service through which its tasks make calls
     # Of while_leading(). Each starts a job, and returns at once.
@@ -149,10 +143,12 @@ class ServiceLog(Log):
     fatal_event: LogEvent | None = None
     driver: lib.Driver
     is_paused: bool
+    attached: list[lib.Driver]  # of all services of the replica, which migrate together
 
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         super()._open(handle, self._hear)
-        check(*self.driver.attach(self._raft, self.is_paused))
+        check(*self.driver.attach(self._raft, self.is_paused, *self.attached[:1]))
+        self.attached.append(self.driver)
 
     def _hear(self, event: LogEvent) -> None:
         if event.fatal:
@@ -168,9 +164,8 @@ class ServiceLog(Log):
         }
 
     def _mark_used(self) -> None:
-        """Runs just before the node starts. So `zmqnet wait --log` cannot succeed too early."""
+        """Runs just before the node starts, so that no readiness check succeeds too early."""
         super()._mark_used()
-        self._raft.set_problem(STARTING.encode(), lib.PROBLEM_STARTING)
         self._handle.http.set_ready(False)
 
     def _execute(
@@ -199,20 +194,19 @@ class RunningReplica:
     ) -> None:
         self._context = context
         self.is_ready = False  # it has been, and then stays so
-        self.waits_for = ""  # a step of the deploy. The health report has all other reasons
+        self.waits_for = ""  # what the rollout waits for
         self.services: dict[str, RunningService] = {}
         names = [one.program for one in hosted]
+        attached: list[lib.Driver] = []
         try:
             for one in hosted:
-                release = deploy.Release(one.definition, settings.name, names, one.is_paused)
-                self.services[one.program] = RunningService(
-                    one, release, settings.directory, context
-                )
+                service = RunningService(one, names, settings.directory, context)
+                service.log.attached = attached
+                self.services[one.program] = service
             logs = [service.log for service in self.services.values()]
             self.replica = Replica(
                 settings.peers, settings.name, key=settings.key_file, logs=logs, **settings.options
             )
-            self.replica.channel(STEPS_CHANNEL)(self._relay)
             for service in self.services.values():
                 service.replica = self.replica
             self.replica.start()
@@ -246,38 +240,37 @@ class RunningReplica:
             service.close()
 
     def schemas(self) -> dict[str, Json]:
-        return {name: service.schema for name, service in self.services.items() if service.schema}
+        """Of the services that this replica executes."""
+        services = self.services.items()
+        return {n: s.schema for n, s in services if s.schema and s.report.standing == "executing"}
 
-    def tend(self) -> bool:
-        """Takes the steps that are due. Returns whether it has taken one. Raises Error if the
-        replica cannot continue."""
-        has_progressed = any([service.tend() for service in self.services.values()])
+    def tend(self) -> None:
+        """Raises Error if the replica cannot continue."""
+        for service in self.services.values():
+            service.tend()
         if not self.is_ready:
             self._check_readiness()
-        return has_progressed
+
+    def why_unfit(self) -> str:
+        """Returns "" unless a release has been refused, is outdated, or has failed to migrate."""
+        reports = (service.report for service in self.services.values())
+        return next((report.why for report in reports if report.standing in UNFIT), "")
 
     def _check_readiness(self) -> None:
         """The log of a new service starts only when all replicas have opened it. The replica must
         not wait for that, because a rolling deploy would then never reach the other replicas."""
-        members = [m for schema in self.schemas().values() for m in schema["members"].values()]
+        schemas = [service.schema for service in self.services.values() if service.schema]
+        opened = [names for schema in schemas for names in announced(schema, "services")]
         waiting = {name: service for name, service in self.services.items() if not service.is_ready}
         for name, service in waiting.items():
-            if service.schema or all(name in member.get("services", ()) for member in members):
+            if service.report.data_version or all(name in names for names in opened):
                 prefix = f"{name}: " if len(self.services) > 1 else ""
-                self.waits_for = prefix + (service.waits_for or STARTING)
+                self.waits_for = prefix + (service.report.why or STARTING)
                 return
         for name in waiting:
             logger.warning("%s will take calls when all replicas run a release that opens it", name)
         self.replica.set_ready(True)
         self.is_ready = True
-
-    def _relay(self, message: Message) -> None:
-        """At the leader: runs a step for another replica, or for this one."""
-        step = from_json(message.body)
-        if step["service"] not in self.services:
-            names = ", ".join(self.services)
-            raise Refused(1, f"this replica runs {names}, and not {step['service']}")
-        self.services[step["service"]].run_step(step)
 
 
 class RunningService:
@@ -288,24 +281,23 @@ class RunningService:
     def __init__(
         self,
         hosted: Hosted,
-        release: deploy.Release,
+        programs: list[str],
         directory: pathlib.Path,
         context: contextvars.Context,
     ) -> None:
         self.leadership: Leadership | None = None
         self.is_ready = False  # it has been, and then stays so
-        self.waits_for = ""  # a step of the deploy. The health report has all other reasons
         self.schema: Json = None  # as last read
         self._has_started_work = False
         self._runner: Runner | None = None
         self._hosted = hosted
         self._name = hosted.program
-        self._release = release
-        self._plan = deploy.Plan(waits_for=STARTING)
-        self._is_member = False  # it keeps the state. A replica that joins does so only later
-        self._reviewed: tuple[bytes | None, float] = (None, 0.0)  # the revision, and the time
+        # When the schema was read: the executor's revision, the report, and the time.
+        self._reviewed: tuple[bytes | None, Report | None, float] = (None, None, 0.0)
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
-        driver = lib.Driver(hosted.definition.declarations)
+        release = Release(hosted.definition, context, True, programs, hosted.is_paused, hosted.upgrade_backup)
+        driver = lib.Driver(hosted.definition.declarations, release)
+        self.report = Report(*driver.report())
         self._watchdog = Watchdog(hosted.run_timeout)
         try:
             self._executor = Executor(hosted.definition, context, self._watchdog)
@@ -330,21 +322,22 @@ class RunningService:
         self._watchdog.close()
         self._executor.close()
 
-    def tend(self) -> bool:
+    def tend(self) -> None:
         """As RunningReplica.tend()."""
         if event := self.log.fatal_event:
             raise Error(event.text, lib.ECONFIG)
-        has_progressed = self._is_review_due() and self._take_step()
+        self.report = Report(*self.log.driver.report())
+        if self.report.is_fatal:
+            raise Error(self.report.why, lib.ECONFIG)
+        self.is_ready |= self.report.is_ready
+        if self.report.is_ready and self._is_review_due():
+            self._review()
         self._report_problem()
         if self.is_ready and (leadership := self.leadership):
             started_n = self._started[1] if self._started[0] is leadership else 0
             for start in (jobs := list(self._hosted.leader_jobs))[started_n:]:
                 start(leadership)
             self._started = (leadership, len(jobs))
-        return has_progressed
-
-    def _read(self, query: bytes, parse: typing.Callable[[bytes], Json] = from_json) -> Json:
-        return parse(self.replica.read(query, log=self._name, timeout=ASK_SECONDS).reply)
 
     def _on_leadership(self, term: int) -> None:
         ended, self.leadership = self.leadership, Leadership(term) if term else None
@@ -372,80 +365,31 @@ class RunningService:
         if self._runner:
             self._runner.thread.join()
 
-    # ---- the steps of a deploy ----
+    # ---- the stored schema ----
 
-    def send_step(self, step: Json) -> None:
-        if not (leader := self.replica.log_status(self._name).leader):
-            raise Error("there is no leader", lib.ENOLEADER)
-        message = to_json({**step, "service": self._name})
-        self.replica.ask(leader, message, channel=STEPS_CHANNEL, timeout=ASK_SECONDS)
-
-    def _take_step(self) -> bool:
-        try:
-            self._review()
-            if self._plan.step:
-                self._report_problem()  # before a step that may take minutes
-                self.send_step(self._plan.step)
-                return True
-        except Misfit as misfit:
-            raise Error(str(misfit), lib.ECONFIG) from None
-        except Refused as refused:
-            self.waits_for += f": {refused}"
-        except Error:  # an outage, or a long migration
-            pass
-        return False
+    def _is_importing(self) -> bool:
+        return bool(self.schema) and "import" in self.schema
 
     def _is_review_due(self) -> bool:
-        revision, at = self._reviewed
-        if not self.is_ready or self._plan.step or self._executor.revision != revision:
+        revision, report, at = self._reviewed
+        if (self._executor.revision, self.report) != (revision, report):
             return True
-        if not self._is_member:
-            is_pending = self.replica.log_status(self._name).records > 0
-        else:
-            is_behind = self.schema["version"] < self._executor.definition.version
-            is_pending = is_behind or "import" in self.schema
-        return is_pending and time.monotonic() > at + REVIEW_SECONDS
+        return self._is_importing() and time.monotonic() > at + REVIEW_SECONDS
 
     def _review(self) -> None:
-        replica, revision = self.replica, self._executor.revision
-        schema = self._read(SCHEMA_QUERY, parse_schema)
-        # After the read, so that the configuration is at least as new as the schema.
-        members = replica.status(timeout=ASK_SECONDS).logs[self._name].members.values()
-        names = [member.name for member in members if member.role not in STATELESS_ROLES]
-        before, plan = self._plan, self._release.plan(schema, names)
-        self._plan, self._reviewed = plan, (revision, time.monotonic())
-        self.schema, self.waits_for = schema, plan.waits_for
-        self._is_member = replica.name in names
-
-        if plan.problem and plan.problem != before.problem:
-            level = logging.WARNING if plan.problem == deploy.IMPORTING else logging.ERROR
-            logger.log(level, "%s: %s", self._name, plan.problem)
-        if plan.lagging and not before.lagging:
-            text = "%s: migration %d will run when %s also run a release that has it"
-            logger.info(text, self._name, schema["version"] + 1, ", ".join(plan.lagging))
-        if not self.is_ready and not plan.waits_for:
-            self.is_ready = True
+        revision, was_importing = self._executor.revision, self._is_importing()
+        with contextlib.suppress(Error, Misfit):  # an outage, or a refusal that the core reports
+            result = self.replica.read(SCHEMA_QUERY, log=self._name, timeout=ASK_SECONDS)
+            self.schema = parse_schema(result.reply)
+            self._reviewed = revision, self.report, time.monotonic()
+        if self._is_importing() and not was_importing:
+            logger.warning("%s: %s", self._name, IMPORTING)
 
     def _report_problem(self) -> None:
         """A log has room for one problem of its program, so this chooses the most important one."""
-        if self._plan.problem:
-            text, code = self._plan.problem, lib.PROBLEM_PROGRAM
-        elif self._plan.waits_for:
-            text, code = self._plan.waits_for, lib.PROBLEM_STARTING
+        if self._is_importing():
+            text, code = IMPORTING, lib.PROBLEM_PROGRAM
         else:
             text, code = self._executor.quarantine.problem(), lib.PROBLEM_QUERY_SUSPENDED
         with locked():
             self.log._raft.set_problem(text.encode(), code)
-
-    def run_step(self, step: Json) -> None:
-        try:
-            self.replica.append(self._executor.entry_of(step), log=self._name, timeout=STEP_SECONDS)
-        except Error as error:
-            has_failed = getattr(error, "code", 0) == FAILED or error.status in ABORTED
-            reason = str(error)
-            if error.status in ABORTED:
-                reason = f"the step {step['step']} has failed, and nothing was changed: {error}"
-            if not has_failed or not (failure := deploy.failure_of(step, reason)):
-                raise Refused(1, error) from None
-            with contextlib.suppress(Error):  # then the step is tried again
-                self.replica.append(self._executor.entry_of(failure), log=self._name)

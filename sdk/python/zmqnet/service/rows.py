@@ -200,7 +200,7 @@ class Rows:
         self._unlisted.clear()
 
     def _sync_index(self, index: IndexType) -> None:
-        stored = self.txn.catalog.indexes[index.identity]
+        stored = self.txn.catalog.indexes[index.declaration]
         if not self._dirty:
             self._polled = dict.fromkeys(self._rows)
         if index not in self._dirty:
@@ -257,7 +257,7 @@ class Rows:
     def _current_entry(self, row: Row, index: IndexType) -> bytes | None:
         if row.value is MISSING:
             return None
-        stored = self.txn.catalog.indexes[index.identity]
+        stored = self.txn.catalog.indexes[index.declaration]
         try:
             values = stored.values_of_parts(index.project(row.value, self.txn))
         except Mismatch:
@@ -325,9 +325,13 @@ class Rows:
         if indexes and (text != row.stored or row.moved):
             before, after = parse_if_any(row.stored), parse_if_any(text)
             for index in indexes:
-                self._update_index(index, row, values_in(index, before), values_in(index, after))
+                try:
+                    self._update_index(index, row, before, after)
+                except Mismatch as mismatch:
+                    index.reject(store, mismatch if index.is_in_use else mismatch.at(self.name_of(row)))
 
-    def _update_index(self, index: StoredIndex, row: Row, old: list[Json], new: list[Json]) -> None:
+    def _update_index(self, index: StoredIndex, row: Row, before: Json, after: Json) -> None:
+        old, new = values_in(index, before), values_in(index, after)
         moved = row.moved or {}
         if are_same_values(old, new) and index not in moved:
             return

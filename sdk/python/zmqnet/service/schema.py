@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 """The stored types, and the rules by which a release may extend them.
 
-The stored schema describes every field that any release has ever had. It only grows. So a release
-that fitted it once still fits it later, which is what makes a rollback safe.
+The stored schema describes every field that any release of the data's version has had. It only
+grows until the next migration. So a release that fitted it once still fits it later, which is what
+makes a rollback safe.
 
 A type is a list of branches, one for each member of a union. A branch is {"kind": ...}, with
 "item", "key", "items", "fields" or "members" for its contents. A branch or a member of an enum that
@@ -29,10 +30,7 @@ JSON_CLASSES = {
     **dict.fromkeys(("list", "set", "tuple"), list),
     **dict.fromkeys(("map", "record"), dict),
 }
-MIGRATE = (
-    "To change a type, add a field with a new name and fill it in a migration, which can read the "
-    "old field with zmqnet.removed()"
-)
+MIGRATE = "Convert the stored data in a @zmqnet.migration"
 
 
 class Misfit(Exception):
@@ -81,12 +79,14 @@ def fields_in(type_: Type) -> Fields:
 class Merger:
     """Merges the types of a release into the stored types. Its methods raise Misfit.
 
-    records       the codecs of the release, for bind().
-    is_migrating  the release has a migration that has not run yet."""
+    records  the codecs of the release, for bind().
+    changed  the id() of the description of each field whose new default replaces the stored one."""
 
-    def __init__(self, records: typing.Iterable[Record], is_migrating: bool = False) -> None:
+    def __init__(
+        self, records: typing.Iterable[Record], changed: typing.Container[int] = ()
+    ) -> None:
         self._records = {id(record.type[0]): record for record in records}
-        self._is_migrating = is_migrating
+        self._changed_defaults = changed
         self._pairs: list[tuple[Record, Branch]] = []
         self.warnings: list[str] = []  # of changes that are safe, but may be mistakes
 
@@ -96,7 +96,7 @@ class Merger:
             record.bind(merged)
 
     def fields(self, stored: Fields, own: Fields, path: str) -> Fields:
-        if stored and own and not stored.keys() & own.keys() and not self._is_migrating:
+        if stored and own and not stored.keys() & own.keys():
             raise Misfit(
                 f"{path} shares no field with the stored data, which has {', '.join(stored)}. If "
                 "this is another service, give it its own name or data directory. If you have "
@@ -104,12 +104,12 @@ class Merger:
             )
         merged = dict(stored)
         for name, field in stored.items():
-            if name not in own and not may_be_absent(field):
+            if name not in own and (not may_be_absent(field) or "was_required" in field):
                 raise Misfit(
-                    f"{path}.{name} is stored and has no default, but this release does not have "
-                    "it. The previous release could not read the records that this one writes. To "
+                    f"{path}.{name} is stored as a required field, but this release does not have "
+                    "it. An earlier release could not read the records that this one writes. To "
                     f'rename the field, annotate it with zmqnet.StoredAs("{name}"). To remove it, '
-                    "first deploy a release that gives it a default"
+                    "delete it in a @zmqnet.migration"
                 )
         for name, field in own.items():
             known = stored.get(name)
@@ -117,14 +117,18 @@ class Merger:
             if is_sometimes_absent and not may_be_absent(field):
                 raise Misfit(
                     f"{path}.{name} needs a constant default, because the stored records do not "
-                    "have this field. Give it one, such as None, and fill it in a migration"
+                    "have this field. Give it one, such as None, or fill it in a migration"
                 )
-            if not known and not self._is_migrating:
+            if not known:
                 self._look_for_rename(
                     name, field, {n: stored[n] for n in stored.keys() - own.keys()}, path
                 )
-            if known:  # the default with which it was added remains
+            if known:
                 type_ = self.type(known["type"], field["type"], f"{path}.{name}")
+                if may_be_absent(field) and not may_be_absent(known):
+                    known = {**known, "was_required": True}
+                if id(field) in self._changed_defaults and "default" in field:
+                    known = {**known, "default": field["default"]}
                 field = {**field, **known, "type": type_}
                 if foreign.is_untyped(known["type"]):
                     check_default(known, f"{path}.{name}")
@@ -142,7 +146,8 @@ class Merger:
 
     def type(self, stored: Type, own: Type, path: str) -> Type:
         if stored[0]["kind"] == "unknown":
-            return with_defaults_of_node(stored[0].get("fields", {}), own, path)
+            declared = stored[0].get("fields", {})
+            return with_defaults_of_node(declared, own, path, self._changed_defaults)
         is_one_record = all(sum("fields" in b for b in type_) == 1 for type_ in (stored, own))
         merged, new = [], list(own)
         for old in stored:
@@ -201,11 +206,11 @@ def check_key_for_node(key: Type, path: str) -> None:
             raise Misfit(
                 f"{path} was created by Node.js, which encodes a key of the kind {kind} in another "
                 "way, so this release would not find its rows. Declare that key as str or int. If "
-                "it is neither, first copy the rows to a table with such keys in Node.js"
+                "it is neither, copy the rows to a new table in a migration"
             )
 
 
-def with_defaults_of_node(declared: Fields, own: Type, path: str) -> Type:
+def with_defaults_of_node(declared: Fields, own: Type, path: str, changed: typing.Container[int]) -> Type:
     """The type for a value from Node.js. Old rows keep the `declared` defaults of their table."""
     if not any("default" in field for field in declared.values()):
         return own
@@ -217,7 +222,7 @@ def with_defaults_of_node(declared: Fields, own: Type, path: str) -> Type:
     fields = {**declared, **fields_in(own)}
     for name in declared.keys() & fields_in(own).keys():
         check_default(declared[name], f"{path}.{name}")
-        if "default" in declared[name]:
+        if "default" in declared[name] and id(fields[name]) not in changed:
             fields[name] = {**fields[name], "default": declared[name]["default"]}
     return [{**branch, "fields": fields} if "fields" in branch else branch for branch in own]
 
@@ -262,6 +267,6 @@ def merge_members(stored: list[Json], own: list[Json], path: str) -> list[Json]:
         if not member.get("added") and all(value != other for _, other in new):
             raise Misfit(
                 f"{path}: stored records may contain {name or value}, but this release could not "
-                f"read that value. Keep the member, even if it is no longer used. {MIGRATE}"
+                "read that value. Keep the member, or replace its values in a @zmqnet.migration"
             )
     return stored + [{**m, "added": True} for m, pair in zip(own, new) if pair not in old]

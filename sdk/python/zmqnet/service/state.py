@@ -1,28 +1,22 @@
 # SPDX-License-Identifier: MIT
-"""`self` of a command or a query, and what a migration needs for removed fields."""
+"""`self` of a command or a query, and its commit."""
 
 from __future__ import annotations
 
 import typing
 
-from pydantic_core import to_json
-
 from .._answers import logger
 from . import layout
-from .annotations import Compiler, Use
 from .catalog import Catalog
 from .declarations import TableType, observers
-from .definition import Definition, compile_table, is_table
+from .definition import Definition
 from .methods import Stamp, running
 from .records import Field, is_transient
 from .rows import Rows, check_sizes
-from .schema import MIGRATE, Merger, Misfit
 from .store import Store
 from .tables import BoundIndex, Table
 from .transaction import Transaction, has_removed_fields
-from .values import MISSING, AnyJson, Json, Mismatch
-
-T = typing.TypeVar("T")
+from .values import MISSING, Mismatch
 
 LARGE_FIELD_BYTES = 16 << 10
 LARGE_FIELD = (
@@ -38,7 +32,6 @@ class StateClass:
     def __init__(self, definition: Definition) -> None:
         self.definition = definition
         self.warned_bytes: dict[str, int] = {}  # by field
-        self.removed_types: dict[tuple[int, str], tuple[Json, typing.Any]] = {}  # a cache
         cls = definition.cls
         members: dict[str, object] = {
             "__slots__": ("_zmqnet_call",) + (() if cls.__dictoffset__ else ("__dict__",)),
@@ -86,7 +79,7 @@ def refuse_change(_state: object, name: str, _value: object) -> None:
 
 
 class Call(Transaction):
-    """One run of a command, a query or a migration. A query has no `stamp`."""
+    """One run of a command or a query. A query has no `stamp`."""
 
     def __init__(
         self, classes: StateClass, store: Store, catalog: Catalog, stamp: Stamp | None
@@ -113,11 +106,8 @@ class Call(Transaction):
             rows = self._tables[type_.name] = Rows(type_, self, self.is_writable)
         return rows
 
-    def stored_text(self, key: str) -> bytes:
-        return self.store.get(layout.FIELD + key.encode()) or self.catalog.defaults[key]
-
     def load(self, field: Field) -> object:
-        text = self.stored_text(field.key)
+        text = self.store.get(layout.FIELD + field.key.encode()) or self.catalog.defaults[field.key]
         try:
             value = self.decode(field.codec, text)
         except Mismatch as mismatch:
@@ -157,108 +147,3 @@ class Call(Transaction):
         if size >= 2 * self.classes.warned_bytes.get(name, 0):
             self.classes.warned_bytes[name] = size
             logger.warning(LARGE_FIELD, self.definition.name, name, size >> 10)
-
-    # ---- removed fields ----
-
-    def removed_field(self, owner: object, name: str) -> Json:
-        """Its description in the stored schema."""
-        if owner is self.state:
-            stored = self.catalog.schema["fields"]
-            removed = {key: stored[key] for key in stored.keys() - self.definition.described.keys()}
-        else:
-            removed = extras.removed if (extras := self.extras.get(id(owner))) else {}
-        if name not in removed:
-            others = f"only {', '.join(removed)}" if removed else "nor any other"
-            raise LookupError(
-                f"this {type(owner).__name__} has no removed field {name!r}, {others}. A removed "
-                "field is one that is stored, but that the class does not have"
-            )
-        return removed[name]
-
-    def reader_of(self, stored: Json, name: str, annotation: object) -> typing.Any:
-        """A Codec or a TableType that reads a removed field as `annotation`."""
-        key = (id(stored), repr(annotation))
-        if key not in self.classes.removed_types:
-            compiler, reader = Compiler(Use.STORED), None
-            if is_table(annotation):
-                reader = compile_table(compiler, annotation, name, name, name)
-            result = reader or compiler.compile(annotation, name)
-            if stored["type"][0]["kind"] == "table" or not isinstance(result, AnyJson):
-                merger = Merger(compiler.records, is_migrating=True)
-                try:
-                    merger.type(stored["type"], result.type, name)
-                except Misfit as misfit:
-                    why = (
-                        str(misfit)
-                        .removesuffix(f". {MIGRATE}")
-                        .replace("this release", "that type")
-                    )
-                    raise TypeError(f"give removed() the type that {name} had: {why}") from None
-                merger.bind()
-            self.classes.removed_types[key] = (stored, result)  # which keeps the id() unique
-        return self.classes.removed_types[key][1]
-
-
-def running_call(function: str) -> Call:
-    call: Call | None = running.get(None)
-    if not call:
-        raise RuntimeError(f"zmqnet.{function}() works only while a service runs a call")
-    return call
-
-
-@typing.overload
-def removed(owner: object, name: str, as_type: type[T]) -> T:
-    ...
-
-
-@typing.overload
-def removed(owner: object, name: str, as_type: object = ...) -> typing.Any:
-    ...
-
-
-def removed(owner: object, name: str, as_type: object = typing.Any) -> typing.Any:
-    """Reads a field that is stored, but that the class no longer has. It is meant for migrations.
-
-    owner    `self`, or a row or other object that was read from the state.
-    name     the stored name of the field.
-    as_type  the type that the field had. Without it, the result is plain JSON. A table needs its
-             type, as in `zmqnet.Table[int, OldJob]`.
-
-    An object that lacks the field gives its default. That includes the objects that this release
-    has created. Changes to the result are not stored.
-
-    Raises LookupError if there is no such removed field."""
-    call = running_call("removed")
-    stored = call.removed_field(owner, name)
-    reader = call.reader_of(stored, name, as_type)
-    if isinstance(reader, TableType):
-        return Table(Rows(reader, call, is_writable=False))
-    if owner is call.state:
-        text = call.stored_text(name)
-    else:
-        text = to_json(call.extras[id(owner)].fields.get(name, stored.get("default")))
-    try:
-        return call.decode(reader, text)
-    except Mismatch as mismatch:
-        raise mismatch.at(f"the removed field {name}")
-
-
-def delete_removed(owner: object, name: str) -> None:
-    """In a migration, this deletes the data of a field or a table that the class no longer has.
-    The arguments are those of removed(). The name stays reserved for its old type."""
-    call = running_call("delete_removed")
-    if not call.is_migration:
-        raise RuntimeError(
-            "only a migration may call zmqnet.delete_removed(), because until then a rollback "
-            "needs the data"
-        )
-    stored = call.removed_field(owner, name)
-    if owner is not call.state:
-        call.extras[id(owner)].fields.pop(name, None)
-        return
-    prefixes = [index.prefix for index in call.catalog.indexes_of.get(name, ())]
-    for prefix in layout.table_prefix(name), *prefixes:
-        for key, _ in call.store.scan(prefix, layout.end_of(prefix)):
-            call.store.delete(key)
-    if stored["type"][0]["kind"] != "table":
-        call.store.delete(layout.FIELD + name.encode())

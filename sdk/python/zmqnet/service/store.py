@@ -37,11 +37,15 @@ def pages(ask: typing.Callable[[Json], Json], body: Json) -> typing.Iterator[Jso
         yield (page := ask({**body, "after": page["after"]}))
 
 
-def stored_items(store: Store) -> list[Json]:
-    """All timers and tasks as the core describes them, the earliest first."""
+def each_item(store: Store) -> typing.Iterator[Json]:
+    """All timers and tasks, as the core describes them."""
     listed = pages(lambda body: request(store, body), {"admin": "list", "state": "any"})
-    items = [item for page in listed for item in page["items"]]
-    return sorted(items, key=lambda item: (item["due_us"], item["serial"]))
+    return (item for page in listed for item in page["items"])
+
+
+def stored_items(store: Store) -> list[Json]:
+    """As each_item(), but the earliest first."""
+    return sorted(each_item(store), key=lambda item: (item["due_us"], item["serial"]))
 
 
 class SortedKeys:

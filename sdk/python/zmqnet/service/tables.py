@@ -230,7 +230,7 @@ class Sorted(typing.Generic[K, V]):
         In a unique index it raises TypeError for None, because None does not identify a row."""
         index = self._keys()[1]
         # Otherwise the token None would sign a caller in as any user who has no token.
-        if index and index.declaration["unique"] and any(value is None for value in prefix):
+        if index and index.is_unique and any(value is None for value in prefix):
             raise TypeError(
                 f"None does not identify a row of the unique index {index.name}, because any "
                 "number of rows may have it. Check for None before the search"
@@ -356,8 +356,8 @@ class BoundIndex(Index[K, V]):
         )
 
     def _keys(self) -> tuple[Rows, IndexType | None, bytes]:
-        stored = self._rows.txn.catalog.indexes.get(self._type.identity)
-        if not stored or not stored.is_built:
+        stored = self._rows.txn.catalog.indexes.get(self._type.declaration)
+        if not stored or not stored.is_in_use:
             raise NotYet(f"the index {self._type.name} is still being built")
         return self._rows, self._type, stored.prefix
 

@@ -19,9 +19,10 @@ from .._calls import Outcome, schedule
 from .._threads import Mailbox, Thread, locked, sleep
 from .deadline import Interruptible, Pool
 from .definition import Definition, TaskSignature
-from .executor import decode_stored_args, text_of
+from .executor import decode_stored_args
 from .methods import PermanentFailure, Retry, Task
 from .transaction import NotYet
+from .values import text_of
 
 Loop = asyncio.AbstractEventLoop
 

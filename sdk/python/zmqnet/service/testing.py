@@ -8,22 +8,22 @@ import concurrent.futures
 import copy
 import datetime
 import inspect
+import pathlib
 import typing
 
 from pydantic_core import from_json
 
 from .. import _native as lib
 from .._explain import too_large
-from ..results import Error, Refused
-from . import deploy
-from .catalog import read_schema
+from ..results import Error, Path, Refused
+from . import exchange
 from .definition import Definition
 from .executor import ABORTED, FAILED, Executor, Reply, capture_context
 from .handle import Failed, body_of, signature_of
 from .layout import time_of, to_us
 from .methods import Duration, Method, P, R, S, Stamp, check_key, duration_us
 from .operators import describe
-from .schema import Misfit
+from .release import Release, Report
 from .store import Store, stored_items
 from .tasks import Abandoned, Order, invoke, report_of
 from .values import Scope
@@ -31,7 +31,6 @@ from .values import Scope
 N = typing.TypeVar("N")
 
 START = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
-MEMBER = "sandbox"
 TIME_MAX_US = 2**53 - 1
 
 
@@ -137,11 +136,14 @@ class Sandbox(typing.Generic[S]):
         Raises Error if the class would be refused at startup, and Failed if a migration fails. In
         both cases this sandbox keeps working."""
         __tracebackhide__ = True
-        try:
-            return Sandbox._on(self._world, service)
-        except Error:
-            self._deploy()  # as an operator would roll back
-            raise
+        return Sandbox._on(self._world, service)
+
+    def save(self, path: Path) -> None:
+        """Writes the state to a file, and creates its directory. Save one file for each release, so
+        that check_upgrades() can test the later releases on it. The file is an export."""
+        pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
+        with open(path, "wb") as file:
+            file.writelines(line + b"\n" for line in exchange.lines_of(self._world.read()))
 
     @staticmethod
     def _on(world: lib.World, service: type[N]) -> Sandbox[N]:
@@ -153,30 +155,23 @@ class Sandbox(typing.Generic[S]):
         self._world = world
         self._key: str | None = None
         self._authority = lib.AUTHORITY_ORDINARY
-        self._join(Definition(service))
-        self._deploy()
-
-    def _join(self, definition: Definition) -> None:
-        self._executor = Executor(definition, capture_context(), None)
+        definition, context = Definition(service), capture_context()
+        self._executor = Executor(definition, context, None)
         self._callbacks = Callbacks(self._executor)
         callbacks: dict[str, object] = {
             "execute": self._callbacks.execute,
             "query": self._callbacks.query,
             "next_time": definition.next_time_us,
         }
-        self._release = lib.Release(self._world, definition.declarations, callbacks)
-
-    def _deploy(self) -> None:
-        release = deploy.Release(self._executor.definition, MEMBER)
-        try:
-            while step := release.plan(read_schema(self._world.read()), [MEMBER]).step:
-                code, reply = self._execute(self._executor.entry_of(step))
-                if code == FAILED and step["step"] == "build":
-                    self._execute(self._executor.entry_of(deploy.failure_of(step, reply.decode())))
-                else:
-                    self._reply((code, reply))
-        except Misfit as misfit:
-            raise Error(str(misfit), lib.ECONFIG) from None
+        release = Release(definition, context, is_at_replica=False)
+        self._release = lib.Release(world, definition.declarations, callbacks, release)
+        report = Report(*self._release.deploy())
+        if isinstance(release.last_error, KeyboardInterrupt):
+            raise release.last_error
+        if report.standing == "failed":
+            raise Failed(report.why) from release.last_error
+        if report.standing != "executing":
+            raise Error(report.why, lib.ECONFIG) from release.last_error
 
     def _run_task(self, order: Order, ignores_failure: bool) -> None:
         __tracebackhide__ = True
@@ -197,9 +192,6 @@ class Sandbox(typing.Generic[S]):
         if report[0] in (lib.ATTEMPT_FAILED, lib.ATTEMPT_FAILED_FOR_GOOD) and not ignores_failure:
             name = order.signature_in(definition).name
             raise Failed(f"the task {name}: {report[1].decode()}") from error
-
-    def _execute(self, body: bytes) -> Reply:
-        return self._send(body, True, lib.AUTHORITY_ORDINARY)
 
     def _send(self, body: bytes, is_command: bool, authority: int) -> Reply:
         if len(body) > lib.ENTRY_MAX:

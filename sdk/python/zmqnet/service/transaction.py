@@ -11,6 +11,7 @@ import typing
 
 from pydantic_core import from_json
 
+from ..results import Refused
 from . import foreign
 from .catalog import Catalog, StoredIndex
 from .reachable import have_one_owner
@@ -33,8 +34,6 @@ def has_removed_fields(codec: Codec) -> bool:
 
 
 class Transaction(Scope):
-    is_migration = False
-
     def __init__(self, store: Store, catalog: Catalog, is_writable: bool) -> None:
         self.extras = {}
         self.store = store
@@ -102,4 +101,7 @@ class Transaction(Scope):
 
     def check_unique(self) -> None:
         for key, (index, values) in self.unique_checks.items():
-            index.check_unique(self.store, key, values)
+            try:
+                index.check_unique(self.store, key, values)
+            except Refused as duplicate:
+                index.reject(self.store, duplicate)

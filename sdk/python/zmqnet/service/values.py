@@ -20,6 +20,7 @@ import functools
 import math
 import re
 import reprlib
+import traceback
 import typing
 import uuid
 from time import thread_time
@@ -107,9 +108,17 @@ class Scope:
     # Encoding arguments: if this is not None, fields that have their defaults are left out. It then
     # tells for each name whether all fields of that name had their defaults.
     defaulted: dict[str, bool] | None = None
+    # Decoding stored values: the fields that must not be absent, each with the reason (audit.py).
+    must_be_present: typing.Mapping[typing.Any, str] = {}
 
     def __init__(self) -> None:
         self.extras: dict[int, Extras] = {}  # by the id() of the owner
+
+
+def text_of(error: BaseException) -> str:
+    if isinstance(error, Mismatch):
+        return str(error)
+    return traceback.format_exception_only(type(error), error)[-1].strip()
 
 
 def wrong_class(value: object, expected: str) -> Mismatch:

@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: MIT
+"""rehearse() and check_upgrades(), which try a release on copies of older data."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import itertools
+import pathlib
+import re
+import time
+import typing
+
+from .. import _native as lib
+from ..results import Error, Path
+from . import layout
+from .audit import Audit
+from .backups import deploy_on, read_source
+from .catalog import read_schema
+from .definition import Definition
+from .opening import program_of
+from .release import merge
+from .store import Store
+from .values import Json
+
+PROBLEMS_MAX = 1000
+PROBLEMS_SHOWN = 10
+SUFFIXES = (".json", ".jsonl", ".backup")  # of the files that check_upgrades() reads
+
+
+@dataclasses.dataclass(frozen=True)
+class Rehearsal:
+    """The result of rehearse(). Its str() is a report for a person."""
+
+    from_version: int  #: Of the data.
+    to_version: int  #: Of the class.
+    migrations: dict[int, str]  #: The names of the migrations that have run, by their numbers.
+    #: For how long commands would wait, which is 0 without a migration. A replica also needs the
+    #: time to write the backup, and to replicate the changes.
+    pause_seconds: float
+    peak_memory_bytes: int  #: What the upgrade has added to the memory of this process, at most.
+    bytes_before: int  #: The size of the state, as the size limit counts it.
+    bytes_after: int  #: The size of the state after the upgrade.
+    bytes_max: int  #: The size limit.
+    fits: bool  #: Whether the final size is within the limit, or no larger than before.
+    #: Why the release must not be installed: a size that does not fit, records that it cannot read,
+    #: and timers or tasks that it cannot run. The list is empty if there is no such problem.
+    problems: list[str]
+
+    def __str__(self) -> str:
+        lines = [f"the data has version {self.from_version}"]
+        lines += [f"migration {n} ({name}) has succeeded" for n, name in self.migrations.items()]
+        lines.append(f"pause: {self.pause_seconds:.1f} s")
+        lines.append(f"added memory: {size_text(self.peak_memory_bytes)}")
+        lines.append(
+            f"size: {size_text(self.bytes_before)} before, {size_text(self.bytes_after)} after, "
+            f"with a limit of {size_text(self.bytes_max)}"
+        )
+        success = "this release can read all records, and has the functions of all timers and tasks"
+        return "\n".join(lines + (self.problems[:PROBLEMS_SHOWN] or [success]))
+
+
+def size_text(size_bytes: int) -> str:
+    return f"{size_bytes / (1 << 20):,.1f} MiB"
+
+
+def rehearse(
+    service: type, source: Path, *, program: str | None = None, records_bytes_max: int | None = None
+) -> Rehearsal:
+    """Try a release on a copy of the data in memory, and return what its upgrade would cost.
+
+        if problems := zmqnet.rehearse(Shop, "shop.data").problems:
+            sys.exit(problems[0])
+
+    A failed migration is an outage unless the old release is still running, so an installer should
+    call this before it replaces that release. Nothing is changed, and no timer or task runs.
+
+    source             A backup, an export, or the data directory of a replica. If that replica has
+                       crashed and is not running, the copy lacks the commands since its last
+                       snapshot.
+    program            The name of the service, if that is not the name of the class.
+    records_bytes_max  The size limit, as for open().
+
+    Raises Failed if a migration fails. Raises Error if the release would be refused, or if the
+    source cannot be read."""
+    definition = Definition(service)
+    world = read_source(source, program_of(definition, program))
+    version, bytes_before = read_schema(world.read())["version"], world.read().size()
+    memory_before, since = reset_peak_memory(), time.monotonic()
+    try:
+        deploy_on(world, service)
+    except Error as error:
+        error.args = (f"the deploy would fail: {error}",)
+        raise
+    seconds, peak_bytes = time.monotonic() - since, memory_bytes("VmHWM") - memory_before
+
+    store, limit = world.read(), records_bytes_max or lib.default_records_limit()
+    migrations = {n: m.function.__name__ for n, m in sorted(definition.migrations.items()) if n > version}
+    problems = [] if migrations else problems_in(store, service)[0]  # a migration is validated
+    if not (fits := store.size() <= max(limit, bytes_before)):
+        problems.insert(
+            0,
+            f"the state would grow to {size_text(store.size())}, but the limit is "
+            f"{size_text(limit)}. Raise `records_bytes_max`, or delete data",
+        )
+    return Rehearsal(
+        from_version=version,
+        to_version=definition.version,
+        migrations=migrations,
+        pause_seconds=seconds if migrations else 0.0,
+        peak_memory_bytes=max(peak_bytes, 0),
+        bytes_before=bytes_before,
+        bytes_after=store.size(),
+        bytes_max=limit,
+        fits=fits,
+        problems=problems,
+    )
+
+
+def memory_bytes(name: str) -> int:
+    """A line of /proc/self/status, or 0 without that file."""
+    with contextlib.suppress(OSError):
+        if found := re.search(rf"{name}:\s*(\d+) kB", pathlib.Path("/proc/self/status").read_text()):
+            return int(found[1]) << 10
+    return 0
+
+
+def reset_peak_memory() -> int:
+    """Returns the memory in use. Where the peak cannot be reset, the result may be too high."""
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/clear_refs").write_text("5")  # see proc_pid_clear_refs(5)
+    return memory_bytes("VmRSS")
+
+
+def problems_in(store: Store, cls: type) -> tuple[list[str], list[str]]:
+    """For data on which the class has been deployed. Returns what it cannot read or run, and the
+    paths of the fields that it lacks."""
+    schema = read_schema(store)
+    audit = Audit(cls, {})
+    definition = audit.definition
+    merge(definition, schema)[1].bind()
+    definition.note_origins(schema["fields"])
+    problems = itertools.chain(audit.unreadable(store), audit.unrunnable(store))
+    listed = list(itertools.islice(problems, PROBLEMS_MAX))
+    unknown = [f"{pair.path}.{name}" for pair, name, _ in audit.unknown_fields()]
+    for name in sorted(schema["fields"].keys() - definition.described.keys()):
+        rows_n = store.count(*layout.range_of(layout.table_prefix(name)))
+        if rows_n or store.get(layout.FIELD + name.encode()):
+            unknown.append(f"{definition.name}.{name}")
+    return listed, unknown
+
+
+def check_upgrades(
+    service: type, directory: Path, *, program: str | None = None, unused: typing.Collection[str] = ()
+) -> None:
+    """Upgrade the saved state of each earlier release to this class, as a customer's replica would.
+
+        def test_upgrades():
+            zmqnet.testing.check_upgrades(Shop, "releases/")
+
+    directory  Has one file for each release: *.json from Sandbox.save(), an export as *.jsonl, or a
+               backup as *.backup. Only the rows, timers and tasks in these files are tested.
+    program    The name of the service in the backups, if that is not the name of the class.
+    unused     The fields that may stay in the data although the class lacks them, as the error names
+               them, such as "Shop.orders[].note".
+
+    Raises AssertionError with the problems of each file: a refusal, a failed migration, a record or
+    stored work that the class cannot read, a field that the class lacks, or a default that differs
+    from that of any saved release. A replica cannot notice the last problem if it has skipped that
+    release. A directory without such files fails too."""
+    __tracebackhide__ = True
+    name = program_of(Definition(service), program)
+    paths = sorted(path for path in pathlib.Path(directory).glob("*") if path.suffix in SUFFIXES)
+    if not paths:
+        raise AssertionError(
+            f"{directory} has no saved release. Write one with sandbox.save("
+            f'"{pathlib.Path(directory, "1.0.json")}")'
+        )
+    problems: dict[pathlib.Path, list[str]] = {path: [] for path in paths}
+    schemas: dict[pathlib.Path, Json] = {}
+    upgraded: dict[pathlib.Path, Store] = {}
+    cause = None
+    for path in paths:
+        try:
+            world = read_source(path, name)
+            schemas[path] = read_schema(world.read())
+            deploy_on(world, service)
+        except Error as error:
+            problems[path].append(str(error))
+            cause = cause or error.__cause__
+            continue
+        upgraded[path] = world.read()
+        problems[path], unknown = problems_in(upgraded[path], service)
+        problems[path] += [
+            f"{field} is stored, but the class does not have it. Delete it in a migration, or list "
+            "it in `unused`"
+            for field in unknown
+            if field not in unused
+        ]
+
+    audits = {path: Audit(service, schema["fields"]) for path, schema in schemas.items()}
+    for path, store in upgraded.items():
+        has_migrated = schemas[path]["version"] < audits[path].definition.version
+        for skipped, audit in audits.items():
+            # A migration may fill the field in. Otherwise it is absent from any older row.
+            fields = audit.changed.keys() & (set() if has_migrated else audits[path].added)
+            found = [audit.changed[field] for field in sorted(fields)]
+            for problem in found or itertools.islice(audit.unreadable(store, only_changed=True), 1):
+                problems[path].append(f"compared with {skipped.name}, {problem}")
+
+    lines = [f"{path}: {text}" for path in paths for text in problems[path][:PROBLEMS_SHOWN]]
+    if lines:
+        raise AssertionError("\n".join([f"{name} cannot upgrade every release:", *lines])) from cause
