@@ -136,8 +136,8 @@ class Jobs:
     by_urgency = zmqnet.index(jobs, lambda job: (-job.priority, job.deadline))
 
     @zmqnet.migration(2)
-    def skip_ids(self) -> None:
-        self.last_id += 100
+    def skip_ids(data: zmqnet.StoredData) -> None:
+        data.fields["last_id"] += 100
 
     @zmqnet.command
     def submit(self, title: str, priority: int, year: int = 2030) -> int:

@@ -58,9 +58,11 @@ MIGRATION = (
 +        return self.checked(id, token)
 +
 +    @zmqnet.migration(2)
-+    def name_origins(self) -> None:
-+        for job in self.jobs.values():
-+            job.origin = "old" if job.origin == "unknown" else job.origin
++    def name_origins(data: zmqnet.StoredData) -> None:
++        jobs = data.table("jobs")
++        for id, job in jobs.items():
++            if job.get("origin", "unknown") == "unknown":
++                jobs[id] = job | dict(origin="old")
 +            {}
 +
 +    def checked(self, id: int, token: UUID) -> Job:
@@ -70,7 +72,7 @@ RELEASES = {
     "bug": BUG,
     "fix": None,
     "field": NEW_FIELD,
-    "broken": MIGRATION.format("job.payload = str(1 // (job.id - 10))"),
+    "broken": MIGRATION.format("1 // (id - 10)"),
     "corrected": MIGRATION.format(""),
 }
 
@@ -195,10 +197,10 @@ class Load(contextlib.AbstractContextManager):
 def test_no_job_is_lost_or_completed_twice_in_five_releases():
     with Queue() as queue, Load(queue) as load:
 
-        def deploy(release, is_healthy=True):
+        def deploy(release):
             for name in queue.names:
                 queue.replace(name, release)
-                assert (name == queue.names[-1] and not is_healthy) or queue.is_healthy()
+                assert queue.is_healthy()
                 load.goes_on()
             load.kill_a_worker()
 
@@ -220,12 +222,12 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
         assert marked and 1 in load.ask("from_origin", origin="unknown")
         deploy("fix")
 
-        deploy("broken", is_healthy=False)
-        for done in queue.zmqnet("status"), queue.zmqnet("wait", "--log", "-t", "3s"):
-            assert done.code != 0 and re.search(
-                r"migration 2 \(name_origins\) has failed.*ZeroDivisionError", done.out + done.err
-            ), done
-        assert load.ask("from_origin", origin="old") == []
+        broken = queue.launch("alpha", "broken")
+        failure = "migration 2.*name_origins.*ZeroDivisionError"
+        wait_until(lambda: broken.err.matching(failure), 60, "the migration fails")
+        load.goes_on()
+        wait_until(lambda: re.search(failure, queue.zmqnet("status").out), 60, "the status says why")
+        assert broken.code is None and not broken.out.all()
 
         queue.replace("alpha", "corrected")
         assert queue.is_healthy()
@@ -238,8 +240,8 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
             1 in load.ask("from_origin", origin="old")
             and load.ask("from_origin", origin="unknown") == []
         )
-        too_old = queue.launch("alpha", "field")
-        assert too_old.wait(60) == 2 and too_old.err.matching("has been migrated to version 2")
+        queue.replace("alpha", "field")  # which is outdated, and only votes
+        load.goes_on()
         queue.replace("alpha", "corrected")
 
         load.stop_producing()

@@ -35,8 +35,8 @@ from support import python
 
 zmqnet = python.import_package()
 
-from zmqnet import Failed, Refused, StoredAs, Table  # noqa: E402
-from zmqnet.service import catalog, deploy, layout  # noqa: E402
+from zmqnet import Failed, IfAbsent, Refused, StoredAs, Table  # noqa: E402
+from zmqnet.service import catalog, layout  # noqa: E402
 from zmqnet.service.deadline import DeadlineExceeded, Watchdog  # noqa: E402
 from zmqnet.service.definition import Definition  # noqa: E402
 from zmqnet.service.transaction import Transaction  # noqa: E402
@@ -402,12 +402,15 @@ def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_ru
             "S.f: name 'Missing' is not defined",
         ),
         ("class S:\n @command\n async def f(self): ...", "is async"),
+        ("class S:\n @zmqnet.migration(2)\n def m(self): ...", "A migration has no `self`"),
+        ("class S:\n @zmqnet.query(since=2)\n def q(self) -> None: ...", r"there is no @zmqnet.migration\(2\)"),
+        ("class S:\n n: Annotated[int, IfAbsent(1)] = 2", "S.n cannot have IfAbsent"),
         (
             "class S:\n @zmqnet.migration(1)\n def m(self): ...",
             r"the first migration is @zmqnet.migration\(2\)",
         ),
         (
-            "class S:\n @zmqnet.migration(2)\n def m(self): ...\n @zmqnet.migration(4)\n def n(self): ...",
+            "class S:\n @zmqnet.migration(2)\n def m(data): ...\n @zmqnet.migration(4)\n def n(data): ...",
             r"lacks @zmqnet.migration\(3\)",
         ),
         ("class S:\n a: int = 0\n b: Annotated[int, StoredAs('a')] = 0", "both stored as 'a'"),
@@ -755,10 +758,7 @@ def test_the_test_controls_the_clock():
     assert (first.time, second.time) == (start, shop.time) and (
         shop.time - start
     ).total_seconds() == 3600.5
-    assert (
-        first.token < second.token
-        and first.version == look(shop, lambda _: zmqnet.context().version) == 1
-    )
+    assert first.token < second.token
     with pytest.raises(Failed, match="a query has no time"):
         look(shop, lambda _: zmqnet.context().time)
     with pytest.raises(RuntimeError, match="zmqnet.testing.Sandbox"):
@@ -1230,21 +1230,47 @@ def test_unknown_fields_move_with_their_objects():
     assert look(new, lambda s: dataclasses.astuple(s.c)) == ([(2, True), (3, False)], "fragile")
 
 
-def test_a_field_keeps_the_default_with_which_it_was_added():
-    sandbox = Sandbox(row_release("a: int"))
+def test_the_value_of_an_absent_field_never_changes():
+    sandbox, index = Sandbox(row_release("a: int")), "by_b = zmqnet.index(t, lambda r: r.b)"
     put_row(sandbox, 0, 0)
-    sandbox = sandbox.upgrade(row_release("a: int; b: int = 1", "n: int = 1"))
-    sandbox = sandbox.upgrade(
-        row_release("a: int; b: int = 2", "n: int = 2\n by_b = zmqnet.index(t, lambda r: r.b)")
-    )
+    sandbox = sandbox.upgrade(row_release("a: int; b: int = 1"))
+    for changed in row_release("a: int; b: int = 2"), row_release("a: int; b: int", index):
+        with pytest.raises(zmqnet.Error, match=r"t\[0\].b is not stored, .* from 1 to .*IfAbsent"):
+            sandbox.upgrade(changed)
+    sandbox = sandbox.upgrade(row_release("a: int; b: Annotated[int, IfAbsent(1)] = 2", index))
     put_row(sandbox, 1, 0)
-    assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(
-        sandbox, lambda s: (s.n, s.by_b.count(1))
-    ) == (1, 1)
+    assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(sandbox, lambda s: s.by_b.count(1)) == 1
+
+
+def test_a_default_may_change_once_the_field_is_present_everywhere():
+    first = Sandbox(row_release("a: int"))
+    second = first.upgrade(row_release("a: int; b: int = 1", "n: int = 1"))
+    put_row(second, 0, 0)
+    third_class = row_release("a: int; b: int = 2", "n: int = 2")
+    with pytest.raises(zmqnet.Error, match="n is not stored, and the default of S.n has changed"):
+        second.upgrade(third_class)
+    do(second, lambda s: setattr(s, "n", 5))
+    third = second.upgrade(third_class)
+    put_row(first, 1, 0)
+    assert rows(third) == rows(second) == {0: (0, 1), 1: (0, 2)}
+
+
+def test_a_default_that_is_a_record_may_get_fields_but_no_other_values():
+    source = "@dataclass\nclass C:\n {}\nclass S:\n c: C = field(default_factory=C)"
+    sandbox = Sandbox(define(source.format("a: int = 1")))
+    sandbox = sandbox.upgrade(define(source.format("a: int = 1; b: int = 2")))
+    with pytest.raises(zmqnet.Error, match="c is not stored"):
+        sandbox.upgrade(define(source.format("a: int = 1; b: int = 3")))
+
+
+def test_removing_a_field_that_was_once_required_needs_a_migration():
+    sandbox = Sandbox(row_release("a: int; b: int")).upgrade(row_release("a: int; b: int = 0"))
+    with pytest.raises(zmqnet.Error, match="b is stored as a required field.*migration"):
+        sandbox.upgrade(row_release("a: int"))
 
 
 @pytest.mark.parametrize("unique", [False, True])
-def test_an_optional_field_gets_a_default_only_while_it_has_no_index(unique):
+def test_an_index_is_built_again_when_its_optional_field_gets_a_default(unique):
     before, after = (
         "class R(typing_extensions.TypedDict, total=False):\n p: int\n",
         "@dataclass\nclass R:\n p: int = 7\n",
@@ -1255,15 +1281,7 @@ def test_an_optional_field_gets_a_default_only_while_it_has_no_index(unique):
     )
     old = Sandbox(define(before + table + index))
     do(old, lambda s: s.t.update({0: {}, 2: {"p": 5}}))
-    stored = json.loads(records(old)[layout.SCHEMA])
-    with pytest.raises(zmqnet.Error, match=r"t\[\].p cannot get a default while it is indexed"):
-        old.upgrade(define(after + table + index))
-    assert json.loads(records(old)[layout.SCHEMA]) == {
-        **stored,
-        "revision": unittest.mock.ANY,
-        "members": unittest.mock.ANY,
-    }
-    new = old.upgrade(define(after + table)).upgrade(define(after + table + index))
+    new = old.upgrade(define(after + table + index))
     assert look(new, lambda s: list(s.i.range().keys())) == [2, 0]
     do(new, lambda s: s.t.clear())
     assert not [key for key in records(new) if key.startswith(layout.INDEX)]
@@ -1273,8 +1291,10 @@ TWO_TABLES = "t: Table[int, R] = zmqnet.table()\n u: Table[int, R] = zmqnet.tabl
 
 
 def test_a_row_that_moves_keeps_the_default_of_a_removed_field():
-    sandbox, latest = Sandbox(row_release("a: int")), row_release(
-        "a: int; b: str = 'web'", table=TWO_TABLES
+    sandbox = Sandbox(row_release("a: int"))
+    latest = define(
+        "@dataclass\nclass R:\n a: int; b: str = 'post'\n@dataclass\nclass W:\n a: int; b: str = 'web'\n"
+        "class S:\n t: Table[int, R] = zmqnet.table()\n u: Table[int, W] = zmqnet.table()"
     )
     put_row(sandbox, 0, 1)
     sandbox = (
@@ -1514,164 +1534,17 @@ def test_old_code_fails_only_for_the_records_with_a_new_enum_member():
     assert rows(new) == {0: ("x",), 1: ("y",)}
 
 
-def test_a_step_of_a_build_may_be_repeated(monkeypatch):
+def test_an_index_is_built_in_batches(monkeypatch):
     def three_at_a_time(found):
         for n, (key, record) in enumerate(found):
             yield key, (record if n < 3 else None)
 
     monkeypatch.setattr(catalog, "timed", three_at_a_time)
     old, source = Sandbox(row_release("a: int")), random.Random(1)
-    for key in range(0, 60, 2):
-        put_row(old, key, key)
-    new_class = row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)")
-    release, steps_n = deploy.Release(Definition(new_class), "new"), 0
-    while step := release.plan(catalog.read_schema(old._world.read()), ["sandbox", "new"]).step:
-        assert (
-            send(old, old._executor.entry_of(step))
-            == send(old, old._executor.entry_of(step))
-            == (0, "null")
-        )
-        put_row(old, source.randrange(60), source.randrange(100))
-        do(old, lambda s: s.t.pop(source.randrange(60), None))
-        steps_n += 1
-    new = old.upgrade(new_class)
-    assert steps_n > 8 and look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(
-        rows(new).values(), reverse=True
-    )
-
-
-# ---- migrations ----
-
-PRICES = (
-    "@dataclass\nclass R:\n name: str; price: str = '0'\nclass S:\n t: Table[int, R] = zmqnet.table()\n"
-    " log: list[Point] = field(default_factory=list)\n old: Table[str, Point] = zmqnet.table()"
-)
-CENTS = """
-@dataclass
-class R:
-    name: str
-    cents: int = 0
-class S:
-    t: Table[int, R] = zmqnet.table()
-    points: Table[int, Point] = zmqnet.table()
-
-    @zmqnet.migration(2)
-    def to_cents(self):
-        self.points.update(enumerate([*zmqnet.removed(self, "log", list[Point]), *zmqnet.removed(self, "old", Table[str, Point]).values()]))
-        assert zmqnet.removed(self, "log") == [{"x": 1, "y": 0}]
-        zmqnet.delete_removed(self, "log"), zmqnet.delete_removed(self, "old")
-        for row in self.t.values():
-            row.cents = round(100 * float(zmqnet.removed(row, "price", str)%s))
-            zmqnet.delete_removed(row, "price")
-"""
-
-
-def priced():
-    sandbox = Sandbox(define(PRICES))
-    put_row(sandbox, 0, "tea", "1.5"), put_row(sandbox, 1, "rum", "n/a")
-    do(sandbox, lambda s: (s.log.append(Point(1)), s.old.update(a=Point(2))))
-    return sandbox
-
-
-def test_a_migration_that_raises_changes_nothing_and_its_correction_runs_once():
-    old = priced()
-    data = {
-        key: value
-        for key, value in records(old).items()
-        if key not in (layout.SCHEMA, layout.REVISION)
-    }
-    with pytest.raises(
-        Failed,
-        match=r"migration 2 \(to_cents\) has failed, and nothing was changed: ValueError: .*'n/a'",
-    ):
-        old.upgrade(define(CENTS % ""))
-    assert data.items() <= records(old).items() and len(records(old)) == len(data) + 2
-    assert rows(old) == {0: ("tea", "1.5"), 1: ("rum", "n/a")}
-
-    corrected = define(CENTS % ".replace('n/a', '9')")
-    new = old.upgrade(corrected).upgrade(corrected)
-    assert rows(new) == {0: ("tea", 150), 1: ("rum", 900)}
-    assert look(new, lambda s: (list(s.points.values()), zmqnet.context().version)) == (
-        [Point(1), Point(2)],
-        2,
-    )
-    assert not [
-        key
-        for key, value in records(new).items()
-        if key != layout.SCHEMA and (b"price" in value or b"old" in key or b"log" in key)
-    ]
-    with pytest.raises(
-        zmqnet.Error,
-        match=r"migrated to version 2, but this release does not have @zmqnet.migration\(2\)",
-    ):
-        new.upgrade(define(PRICES))
-    with pytest.raises(Refused, match="migrated to version 2"):
-        do(old, lambda s: s.t.clear())
-
-
-def numbered(*versions):
-    migrations = "".join(
-        f"\n @zmqnet.migration({v})\n def to_{v}(self): self.ran.append({v})" for v in versions
-    )
-    return define("class S:\n ran: list[int] = field(default_factory=list)" + migrations)
-
-
-def test_migrations_run_in_order_but_not_in_a_new_service():
-    assert look(
-        Sandbox(numbered()).upgrade(numbered(3, 2)).upgrade(numbered(3, 4)), lambda s: s.ran
-    ) == [2, 3, 4]
-    assert look(Sandbox(numbered(2, 3)), lambda s: (s.ran, zmqnet.context().version)) == ([], 3)
-    with pytest.raises(
-        zmqnet.Error, match=r"has version 1, but this release does not have @zmqnet.migration\(2\)"
-    ):
-        Sandbox(numbered()).upgrade(numbered(3))
-
-
-def test_only_a_migration_deletes_removed_data():
-    sandbox = priced().upgrade(row_release("name: str"))
-    assert look(sandbox, lambda s: zmqnet.removed(s.t[0], "price")) == "1.5"
-    for action, why in [
-        (lambda s: zmqnet.delete_removed(s, "log"), "only a migration"),
-        (lambda s: zmqnet.removed(s, "t"), "has no removed field 't', only"),
-        (
-            lambda s: zmqnet.removed(s, "log", list[str]),
-            "the type that log had: log.. is stored as record, but that type has string$",
-        ),
-    ]:
-        with pytest.raises(Failed, match=why):
-            do(sandbox, action)
-
-
-def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
-    sandbox, members = priced(), ["a", "b", "c"]
-    classes = {
-        "old": define(PRICES),
-        "broken": define(CENTS % ""),
-        "fixed": define(CENTS % ".replace('n/a', '9')"),
-    }
-    running = {}
-
-    def restart(member, name):
-        """The member that starts is also the leader."""
-        definition = Definition(classes[name])
-        definition.code = definition.code._replace(hash=name)
-        running[member] = deploy.Release(definition, member)
-        sandbox._join(definition)
-        while (
-            step := running[member].plan(catalog.read_schema(sandbox._world.read()), members).step
-        ):
-            code, reply = send(sandbox, sandbox._executor.entry_of(step))
-            if code:
-                send(sandbox, sandbox._executor.entry_of(deploy.failure_of(step, reply)))
-        schema = catalog.read_schema(sandbox._world.read())
-        return schema["version"], sum(
-            "n/a" in release.plan(schema, members).problem for release in running.values()
-        )
-
-    assert [restart(member, "broken") for member in members] == [(1, 0), (1, 0), (1, 3)]
-    assert restart("b", "broken") == (1, 3)
-    assert [restart("a", "old"), restart("a", "broken")] == [(1, 0), (1, 3)]
-    assert [restart(member, "fixed") for member in "abc"] == [(1, 0), (1, 0), (2, 0)]
+    for key in range(30):
+        put_row(old, key, source.randrange(100))
+    new = old.upgrade(row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)"))
+    assert look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(rows(new).values(), reverse=True)
 
 
 def test_the_zone_of_a_cron_expression_may_be_an_object():

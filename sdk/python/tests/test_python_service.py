@@ -66,8 +66,8 @@ V2 = (
     CHANGED
     + """
     @zmqnet.migration(2)
-    def begin_counting(self) -> None:
-        self.calls += 1000000
+    def begin_counting(data: zmqnet.StoredData) -> None:
+        data.fields["calls"] = data.fields.get("calls", 0) + 1000000
 """
 )
 HEAD = "import asyncio, decimal, os, sys, threading, time, zmqnet\nfrom dataclasses import dataclass, field\n"
@@ -489,7 +489,7 @@ def test_a_rolling_deploy_migrates_the_data():
             return programs[name]
 
         # New code can call an old leader, unless it uses something new.
-        new = restart(first, V2)
+        new = restart(first, CHANGED)
         assert (
             new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))")
             == "(0, Line(item='tea', n=1, note=''))"
@@ -508,39 +508,25 @@ def test_a_rolling_deploy_migrates_the_data():
                 or mesh.view("alpha")["logs"][0]["leader"] != leader
             )
 
-        restart(second, V2)
+        restart(second, CHANGED)
         restart(second, V1)
-        restart(leader, V2)
         assert json.loads(mesh.zmqnet("query", "-t", "60s", '{"schema": null}').out)["version"] == 1
-        assert int(restart(second, V2)("shop.call(Shop.count)")) // 1000000 == 1
+        assert int(restart(leader, V2)("shop.call(Shop.count)")) // 1000000 == 1
         assert new("waiting.join(), len(calls)") == "(None, 1)"
+        restart(first, V2)
+        restart(second, V2)
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
 
-        programs[second].end()
-        assert (
-            replica(mesh, V1, second)
-            .answer()
-            .startswith("Error the data of Shop has been migrated to version 2")
-        )
-        (mesh.dir / second / "replica.json").unlink()  # it may lag, so the log has the last word
-        assert (
-            replica(mesh, V1, second)
-            .answer()
-            .startswith("Error the data of Shop has been migrated to version 2")
-        )
 
-
-def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
+def test_a_class_that_misreads_joins_only_as_a_voter():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
         assert programs["bravo"]("shop.call(Shop.add, 'tea')") == "1"
         programs["alpha"].end()
-        assert (
-            "is stored as integer"
-            in Program(
-                mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'"
-            ).answer()
-        )
+        wrong = Program(mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'")
+        wait_until(lambda: wrong.proc.err.matching("not ready.*is stored as integer"), 60, "the reason")
+        assert not wrong.proc.out.all()
+        wrong.proc.kill()
         assert (
             Program(mesh, V1, "name='alpha', data_dir='empty'")("shop.call(Shop.add, 'tea')") == "2"
         )
@@ -548,26 +534,29 @@ def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
 
 
 @pytest.mark.parametrize("role", ["witness", "observer", "none"])
-def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
+def test_only_a_full_member_starts_a_migration(role):
     indexed = UNRULY.replace(
         "zmqnet.table()", "zmqnet.table()\n    by_text = zmqnet.index(rows, lambda text: text)"
     )
     migrated = indexed.replace(
         "\ndecimal.",
-        "\n    @zmqnet.migration(2)\n    def fill(self): self.stock['tea'] = 7\ndecimal.",
+        "\n    @zmqnet.migration(2)\n    def fill(data): data.fields['stock'] = dict(tea=7)\ndecimal.",
     )
     with Mesh(run=0) as mesh:
         peers = json.loads((mesh.dir / "peers.json").read_text())
         peers["replicas"][2]["log"] = role
         (mesh.dir / "peers.json").write_text(json.dumps(peers))
         programs = three(mesh, UNRULY)
-        for name in mesh.names:
+        assert programs["alpha"]("shop.call(Shop.add, 'tea')") == "1"
+        programs["charlie"].end()
+        programs["charlie"] = replica(mesh, migrated, "charlie", "wait=False")
+        assert programs["charlie"].answer() == "None"
+        holds_for(lambda: programs["alpha"]("shop.call(Shop.left, 'tea')") == "1", 2, "no migration")
+        for name in "alpha", "bravo":
             programs[name].end()
             programs[name] = replica(mesh, migrated, name)
-            is_migrated = name == "charlie" or (name == "bravo" and role != "observer")
-            assert programs[name]("shop.call(Shop.left, 'tea')") == (
-                "7" if is_migrated else "0"
-            ) and is_healthy(mesh)
+            assert programs[name]("shop.call(Shop.left, 'tea')") == "7"
+        assert programs["charlie"]("shop.call(Shop.left, 'tea')") == "7" and is_healthy(mesh)
 
 
 def test_a_replica_is_not_ready_until_its_migration_has_committed():
@@ -595,14 +584,16 @@ def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
                 "-p", mesh.dir / "shop.data/peers.json", "status"
             )
             program.proc.kill()
-            return answer, status.code, "migration 2 (begin_counting) has failed" in status.out
+            return answer, status.code, "migration" in status.out
 
         assert run(V1, "shop.call(Shop.add, 'tea', -1), 1") == ("Refused 409 sold out", 0, False)
         assert run(
             CHANGED.replace("< 0", "< -5"),
             "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)",
         ) == ("(1, 1)", 0, False)
-        assert run(V2 + "        raise OSError", "shop.call(Shop.count)")[::2] == ("1", True)
+        assert re.match(
+            "Error .*migration 2.*begin_counting: OSError", Program(mesh, V2 + "        raise OSError").answer()
+        )
         assert run(V1, "shop.call(Shop.add, 'tea')") == ("2", 0, False)
         assert (
             run(V2, "shop.call(Shop.count)")
@@ -658,7 +649,17 @@ class Other:
         self.by_item.count(ge="tea") + self.lines.count(gt=1, le=2.5)
         self.lines.count(lt=self.lines.range().keys().first())  # wrong
         texts: list[str] = self.by_item.range().keys().page(5)[0]  # wrong
-        return sum(key + line.n for key, line in self.lines.items()) + zmqnet.removed(self, "old", list[int])[0]
+        return sum(key + line.n for key, line in self.lines.items())
+
+    @zmqnet.query(since=2)
+    def total(self) -> int:
+        return self.total() + self.total(1)  # wrong
+
+    @zmqnet.migration(2)
+    @staticmethod
+    def convert(data: zmqnet.StoredData) -> None:
+        data.table("lines").update(lambda row: {**row, "n": data.fields["n"]})
+        data.work("go").rename(1)  # wrong
 
 async def main() -> None:
     with zmqnet.open(Shop) as blocking:

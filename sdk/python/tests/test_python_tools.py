@@ -65,8 +65,9 @@ NEW = "".join(line for line in OLD.splitlines(True) if "# old" not in line).repl
 )
 MIGRATION = """
     @zmqnet.migration(2)
-    def double(self) -> None:
-        self.members[2].fee *= 2
+    def double(data: zmqnet.StoredData) -> None:
+        members = data.table("members")
+        members[2] = {**members[2], "fee": 2 * members[2]["fee"]}
 """
 ADA = '{"type": "row", "table": "members", "key": 1, "value": {"name": "Ada", "fee": 1}}'
 
@@ -90,7 +91,7 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
         return {
             key: re.sub(set_times.get(key[:1], b"^"), b"", value, count=1)
             for key, value in store.scan(b"", b"\xff")
-            if key not in (b"s", b"r")
+            if key not in (b"s", b"r", b"m")
         }
 
     old, new = club(OLD), club(NEW)

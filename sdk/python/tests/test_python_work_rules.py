@@ -180,19 +180,15 @@ def test_work_waits_for_a_release_that_can_run_it():
     ) == 1
 
 
-def test_a_timer_whose_arguments_no_longer_fit_is_kept_and_a_migration_may_set_timers():
+def test_a_timer_whose_arguments_no_longer_fit_is_kept():
     @dataclass
     class Later(Bare):
         @zmqnet.command
         def ring(self, name: int) -> None:
             self.rung.append((str(name), 0))
 
-        @zmqnet.migration(2)
-        def migrate(self) -> None:
-            zmqnet.set_timer(None, 1, Later.ring, 7)
-
     clock = after("set_timer(None, 1, Clock.ring, 'text')").upgrade(Later)
-    assert rung(clock, 100, ignore_failures=True) == [("7", 0)]
+    assert rung(clock, 100, ignore_failures=True) == []
     assert [(item["state"], "ring.name must be int" in item["error"]) for item in clock.work()] == [
         ("pending", True)
     ]

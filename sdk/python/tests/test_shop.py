@@ -42,8 +42,8 @@ VERSION_2 = {
 +    revenue: int = 0
 +
 +    @zmqnet.migration(2)
-+    def count_revenue(self) -> None:
-+        self.revenue = sum(order.total for order in self.orders.values())
++    def count_revenue(data: zmqnet.StoredData) -> None:
++        data.fields["revenue"] = sum(order["total"] for order in data.table("orders").values())
 +
 +    @zmqnet.command
 +    def set_price(self, item: str, price: int) -> None:

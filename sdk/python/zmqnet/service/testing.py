@@ -193,6 +193,9 @@ class Sandbox(typing.Generic[S]):
             name = order.signature_in(definition).name
             raise Failed(f"the task {name}: {report[1].decode()}") from error
 
+    def _execute(self, body: bytes) -> Reply:
+        return self._send(body, True, lib.AUTHORITY_ORDINARY)
+
     def _send(self, body: bytes, is_command: bool, authority: int) -> Reply:
         if len(body) > lib.ENTRY_MAX:
             raise Error(too_large("call", len(body), lib.ENTRY_MAX), lib.ETOOBIG)
