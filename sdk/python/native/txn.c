@@ -305,8 +305,7 @@ static PyObject *request(struct txn *txn, PyObject *body)
     if (txn->txn->core) {
         code = zn_core_request(txn->txn, given, &reply);
     } else {
-        struct zn_manifest manifest;
-        zn_manifest_read(&manifest, &work.store);
+        struct zn_core_manifest manifest;
         const struct zn_deploy deploy = {.work = &work, .manifest = &manifest};
         code = zn_request_answer(&deploy, given, true, &writer);
         reply = zn_writer_slice(&writer);

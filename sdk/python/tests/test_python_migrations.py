@@ -207,12 +207,13 @@ def test_a_migration_converts_discards_and_renames_stored_work():
     code = """
         data.work("refund").discard(lambda args: args["amount"] == 2)
         data.work("refund").update(lambda args: dict(amount=100 * args["amount"]))
+        data.work("refund").set_timer("4", 4, dict(amount=400))
         data.work("refund").rename("repay")
     """
     new = with_timers().upgrade(refunds(code, "repay", since=2))
-    assert [(item["id"], item["call"]) for item in new.work()] == [("timer:1", "repay"), ("timer:3", "repay")]
-    new.advance(datetime.timedelta(seconds=3))
-    assert look(new, lambda s: s.paid) == [100, 300]
+    assert [(item["id"], item["call"]) for item in new.work()] == [(f"timer:{n}", "repay") for n in (1, 3, 4)]
+    new.advance(datetime.timedelta(seconds=4))
+    assert look(new, lambda s: s.paid) == [100, 300, 400]
 
 
 @pytest.mark.parametrize(

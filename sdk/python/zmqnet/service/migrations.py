@@ -7,6 +7,7 @@ Each operation here therefore treats a missing table like an empty one."""
 from __future__ import annotations
 
 import collections.abc
+import datetime
 import math
 import typing
 
@@ -16,6 +17,7 @@ from . import layout
 from .annotations import Compiler, Use
 from .catalog import parse_schema, split_row
 from .declarations import TableType
+from .methods import Duration, check_key, times_us
 from .rows import check_sizes
 from .schema import Fields
 from .store import Store
@@ -365,6 +367,24 @@ class StoredWork:
     def rename(self, new_name: str) -> None:
         """Gives the work to the function with another name."""
         self._replace(lambda call: {**call, "call": new_name}, check_name(new_name))
+
+    def set_timer(
+        self, key: str | None, when: datetime.datetime | Duration, args: dict[str, typing.Any]
+    ) -> None:
+        """Adds a timer for this command, as zmqnet.set_timer() does. The arguments are plain JSON."""
+        key = None if key is None else check_key(key)
+        delay_us, time_us = times_us(when, "the delay of a timer")
+        self._data._store.set_timer(key, delay_us, time_us, self._function, self._body(args))
+
+    def enqueue(self, args: dict[str, typing.Any]) -> str:
+        """Adds a task for this function, and returns its id. The arguments are plain JSON."""
+        return self._data._store.enqueue(self._function, self._body(args))
+
+    def _body(self, args: Json) -> bytes:
+        if type(args) is not dict:
+            raise TypeError(f"the arguments of {self._function} must be a dict, not {show(args)}")
+        check_plain(args)
+        return dump({"call": self._function, "args": args})
 
     def _replace(self, change: typing.Callable[[Json], Json], new_name: str) -> None:
         store = self._data._store
