@@ -74,20 +74,26 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     size = parser.add_mutually_exclusive_group()
     size.add_argument("--rows", type=int, default=100_000)
-    size.add_argument("--mib", type=int, default=0, help="the size of the store, instead of its rows")
+    size.add_argument(
+        "--mib", type=int, default=0, help="the size of the store, instead of its rows"
+    )
     parser.add_argument("--migrations", type=int, default=1, help="the length of the chain")
     parser.add_argument("--padding", type=int, default=40, help="further bytes in each row")
     given = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as directory:
-        filled = run(directory, rows=0 if given.mib else given.rows, mib=given.mib, padding=given.padding)
+        filled = run(
+            directory, rows=0 if given.mib else given.rows, mib=given.mib, padding=given.padding
+        )
         before, after = run(directory), run(directory, migrations=given.migrations)
     added = {name: after[name] - before[name] for name in ("cpu", "seconds", "peak")}
     rows, size_bytes = filled["rows"], max(before["bytes"], after["bytes"])
     print(f"store: {rows:,} rows, {size_bytes / 2**20:,.1f} MiB; migrations: {given.migrations}")
     print(f"CPU: {1e6 * added['cpu'] / rows:.1f} µs per row")
     print(f"pause: {added['seconds']:.1f} s")
-    print(f"added peak memory: {added['peak'] / 2**20:,.1f} MiB, or {added['peak'] / size_bytes:.2f} times the store")
+    print(
+        f"added peak memory: {added['peak'] / 2**20:,.1f} MiB, or {added['peak'] / size_bytes:.2f} times the store"
+    )
 
 
 if __name__ == "__main__":

@@ -254,7 +254,8 @@ static PyObject *driver_attach(struct driver *self, PyObject *args)
     struct driver *sibling = NULL;
     zmqnet_raft *raft;
     int is_paused;
-    if (!PyArg_ParseTuple(args, "Op|O!", &log, &is_paused, driver_type, &sibling) || !py_to_raft(log, &raft))
+    if (!PyArg_ParseTuple(args, "Op|O!", &log, &is_paused, driver_type, &sibling) ||
+        !py_to_raft(log, &raft))
         return NULL;
     if (!raft || self->is_attached)
         return PyErr_Format(PyExc_ValueError, "a driver belongs to exactly one log");
@@ -361,9 +362,9 @@ static PyObject *release_new(PyTypeObject *type, PyObject *args, PyObject *keywo
     struct functions functions = {0};
     struct zmqnet_diag diag = {.code = ZMQNET_ENOMEM, .text = "out of memory"};
     PyObject *world, *list, *callbacks, *given = NULL;
-    bool is_valid =
-        PyArg_ParseTuple(args, "O!OO!|O", world_type, &world, &list, &PyDict_Type, &callbacks, &given) &&
-        read_functions(list, &functions);
+    bool is_valid = PyArg_ParseTuple(args, "O!OO!|O", world_type, &world, &list, &PyDict_Type,
+                                     &callbacks, &given) &&
+                    read_functions(list, &functions);
     struct release *self = is_valid ? py_new(type) : NULL;
     struct zn_core *core = self ? &self->release.core : NULL;
     int rc = self ? zn_core_open(core, functions.at, functions.n, &diag) : 0;

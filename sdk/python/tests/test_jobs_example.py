@@ -226,7 +226,9 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
         failure = "migration 2.*name_origins.*ZeroDivisionError"
         wait_until(lambda: broken.err.matching(failure), 60, "the migration fails")
         load.goes_on()
-        wait_until(lambda: re.search(failure, queue.zmqnet("status").out), 60, "the status says why")
+        wait_until(
+            lambda: re.search(failure, queue.zmqnet("status").out), 60, "the status says why"
+        )
         assert broken.code is None and not broken.out.all()
 
         queue.replace("alpha", "corrected")

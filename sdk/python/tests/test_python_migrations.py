@@ -50,7 +50,9 @@ def test_a_migration_that_raises_changes_nothing_and_its_correction_runs_once():
     assert data_of(old) == before and type(failed.value.__cause__) is ValueError
     assert rows(old) == {0: ("tea", "1.5"), 1: ("rum", "n/a")}
 
-    corrected = row_release("name: str; price: int", "i = zmqnet.index(t, lambda r: -r.price)" + CORRECT_CENTS)
+    corrected = row_release(
+        "name: str; price: int", "i = zmqnet.index(t, lambda r: -r.price)" + CORRECT_CENTS
+    )
     new = old.upgrade(corrected).upgrade(corrected)
     assert look(new, lambda s: [row.price for row in s.i.range()]) == [900, 150]
     with pytest.raises(zmqnet.Error, match="version 2"):
@@ -90,7 +92,10 @@ def test_a_migration_sees_exactly_what_is_stored_and_unchanged_rows_keep_their_b
     assert list(fields_of(new)) == ["t", "m"]
     with pytest.raises(zmqnet.Error, match="gone is stored as string"):
         new.upgrade(row_release("a: int; f: float; gone: int = 0", migration("pass")))
-    assert rows(new.upgrade(row_release("a: int; f: float; gone: str = ''", migration("pass"))))[0][2] == "kept"
+    assert (
+        rows(new.upgrade(row_release("a: int; f: float; gone: str = ''", migration("pass"))))[0][2]
+        == "kept"
+    )
 
 
 @pytest.mark.parametrize(
@@ -148,7 +153,9 @@ def test_the_type_of_a_key_changes_through_another_table():
     stepwise, skipping = priced().upgrade(second).upgrade(third), priced().upgrade(third)
     assert [row[0] for row in rows(skipping).values()] == ["jam", "rum", "tea"]
     assert data_of(stepwise) == data_of(skipping)
-    forgetful = migration(code.replace('data.create_table("new", key=tuple[datetime.datetime, int])', "pass"))
+    forgetful = migration(
+        code.replace('data.create_table("new", key=tuple[datetime.datetime, int])', "pass")
+    )
     with pytest.raises(Failed, match="not encoded as tuple.*create_table"):
         priced().upgrade(row_release(row, forgetful, table))
 
@@ -161,8 +168,12 @@ def test_what_a_skipped_release_has_added_reads_as_empty():
         data.create_table("v", key=int)
         data.table("v")[1] = 2
     """
-    last = row_release("name: str; price: str = '0'", "v: Table[int, int] = zmqnet.table()" + migration(code))
-    between = row_release("name: str; price: str = '0'", "n: int = 0\n u: Table[int, int] = zmqnet.table()")
+    last = row_release(
+        "name: str; price: str = '0'", "v: Table[int, int] = zmqnet.table()" + migration(code)
+    )
+    between = row_release(
+        "name: str; price: str = '0'", "n: int = 0\n u: Table[int, int] = zmqnet.table()"
+    )
     stepwise, skipping = priced().upgrade(between).upgrade(last), priced().upgrade(last)
     assert data_of(stepwise) == data_of(skipping) and fields_of(stepwise) == fields_of(skipping)
 
@@ -211,7 +222,9 @@ def test_a_migration_converts_discards_and_renames_stored_work():
         data.work("refund").rename("repay")
     """
     new = with_timers().upgrade(refunds(code, "repay", since=2))
-    assert [(item["id"], item["call"]) for item in new.work()] == [(f"timer:{n}", "repay") for n in (1, 3, 4)]
+    assert [(item["id"], item["call"]) for item in new.work()] == [
+        (f"timer:{n}", "repay") for n in (1, 3, 4)
+    ]
     new.advance(datetime.timedelta(seconds=4))
     assert look(new, lambda s: s.paid) == [100, 300, 400]
 
@@ -222,7 +235,11 @@ def test_a_migration_converts_discards_and_renames_stored_work():
         ("pass", dict(since=2), "refund"),
         ("pass", dict(name="repay"), "refund"),
         ("data.work('refund').update(lambda args: None)", {}, "must return the arguments"),
-        ("data.work('refund').update(lambda args: {})", {}, "timer:1 could not run: refund.amount is missing"),
+        (
+            "data.work('refund').update(lambda args: {})",
+            {},
+            "timer:1 could not run: refund.amount is missing",
+        ),
     ],
 )
 def test_stored_work_that_the_release_would_misread_fails_the_migration(code, options, why):
@@ -271,9 +288,13 @@ def test_check_upgrades_names_the_problem_of_each_release(tmp_path):
     def problems(cls, **options):
         with pytest.raises(AssertionError) as error:
             check_upgrades(cls, tmp_path / "releases", **options)
-        return [line.removeprefix(f"{tmp_path}/releases/") for line in str(error.value).splitlines()[1:]]
+        return [
+            line.removeprefix(f"{tmp_path}/releases/") for line in str(error.value).splitlines()[1:]
+        ]
 
-    assert ["price is stored as string" in line for line in problems(row_release(row))] == [True] * 2
+    assert ["price is stored as string" in line for line in problems(row_release(row))] == [
+        True
+    ] * 2
     failed, unknown = problems(row_release(row, migration(CENTS % "")))
     assert failed.startswith("1.json") and "ValueError" in failed
     assert unknown.startswith("2.json: S.t[].note is stored, but the class does not have it")
@@ -285,7 +306,9 @@ def test_check_upgrades_finds_a_default_that_only_a_skipped_release_had(tmp_path
     row = "name: str; price: str = '0'; on: "
     priced().save(tmp_path / "1.json")
     Sandbox(row_release(row + "bool = False")).save(tmp_path / "2.json")
-    with pytest.raises(AssertionError, match=r"1.json: compared with 2.json, .*S.t\[\].on has changed"):
+    with pytest.raises(
+        AssertionError, match=r"1.json: compared with 2.json, .*S.t\[\].on has changed"
+    ):
         check_upgrades(row_release(row + "bool = True", more), tmp_path)
     check_upgrades(row_release(row + "Annotated[bool, IfAbsent(False)] = True", more), tmp_path)
 
@@ -296,7 +319,9 @@ def test_a_rehearsal_reports_the_costs_and_whether_the_result_fits(tmp_path):
     cls = row_release("name: str; price: str = '0'", grow)
     result = zmqnet.rehearse(cls, path)
     assert (result.from_version, result.to_version, result.migrations) == (1, 2, {2: "to_2"})
-    assert result.bytes_before < 200_000 < result.bytes_after and result.fits and not result.problems
+    assert (
+        result.bytes_before < 200_000 < result.bytes_after and result.fits and not result.problems
+    )
     tight = zmqnet.rehearse(cls, path, records_bytes_max=100_000)
     assert not tight.fits and "the state would grow" in tight.problems[0] in str(tight)
     with pytest.raises(Failed, match="the deploy would fail.*ValueError"):

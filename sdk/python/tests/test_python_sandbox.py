@@ -403,7 +403,10 @@ def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_ru
         ),
         ("class S:\n @command\n async def f(self): ...", "is async"),
         ("class S:\n @zmqnet.migration(2)\n def m(self): ...", "A migration has no `self`"),
-        ("class S:\n @zmqnet.query(since=2)\n def q(self) -> None: ...", r"there is no @zmqnet.migration\(2\)"),
+        (
+            "class S:\n @zmqnet.query(since=2)\n def q(self) -> None: ...",
+            r"there is no @zmqnet.migration\(2\)",
+        ),
         ("class S:\n n: Annotated[int, IfAbsent(1)] = 2", "S.n cannot have IfAbsent"),
         (
             "class S:\n @zmqnet.migration(1)\n def m(self): ...",
@@ -1544,7 +1547,9 @@ def test_an_index_is_built_in_batches(monkeypatch):
     for key in range(30):
         put_row(old, key, source.randrange(100))
     new = old.upgrade(row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)"))
-    assert look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(rows(new).values(), reverse=True)
+    assert look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(
+        rows(new).values(), reverse=True
+    )
 
 
 def test_the_zone_of_a_cron_expression_may_be_an_object():

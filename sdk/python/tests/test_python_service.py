@@ -523,8 +523,12 @@ def test_a_class_that_misreads_joins_only_as_a_voter():
         programs = three(mesh, V1)
         assert programs["bravo"]("shop.call(Shop.add, 'tea')") == "1"
         programs["alpha"].end()
-        wrong = Program(mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'")
-        wait_until(lambda: wrong.proc.err.matching("not ready.*is stored as integer"), 60, "the reason")
+        wrong = Program(
+            mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'"
+        )
+        wait_until(
+            lambda: wrong.proc.err.matching("not ready.*is stored as integer"), 60, "the reason"
+        )
         assert not wrong.proc.out.all()
         wrong.proc.kill()
         assert (
@@ -551,7 +555,9 @@ def test_only_a_full_member_starts_a_migration(role):
         programs["charlie"].end()
         programs["charlie"] = replica(mesh, migrated, "charlie", "wait=False")
         assert programs["charlie"].answer() == "None"
-        holds_for(lambda: programs["alpha"]("shop.call(Shop.left, 'tea')") == "1", 2, "no migration")
+        holds_for(
+            lambda: programs["alpha"]("shop.call(Shop.left, 'tea')") == "1", 2, "no migration"
+        )
         for name in "alpha", "bravo":
             programs[name].end()
             programs[name] = replica(mesh, migrated, name)
@@ -592,7 +598,8 @@ def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
             "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)",
         ) == ("(1, 1)", 0, False)
         assert re.match(
-            "Error .*migration 2.*begin_counting: OSError", Program(mesh, V2 + "        raise OSError").answer()
+            "Error .*migration 2.*begin_counting: OSError",
+            Program(mesh, V2 + "        raise OSError").answer(),
         )
         assert run(V1, "shop.call(Shop.add, 'tea')") == ("2", 0, False)
         assert (

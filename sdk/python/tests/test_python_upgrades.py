@@ -58,7 +58,9 @@ def migration(*lines):
         with open("attempts", "a") as attempts:
             print(os.getpid(), file=attempts)
         rows = data.table("rows")
-""" + "".join(f"        {line}\n" for line in lines)
+""" + "".join(
+        f"        {line}\n" for line in lines
+    )
 
 
 TO_CENTS = 'rows.update(lambda row: {"cents": 100 * int(row["euros"])})'
@@ -135,8 +137,12 @@ def test_a_refused_release_leaves_nothing_that_would_refuse_its_correction():
         assert right("shop.call(Shop.first, 1)") == "[Row(name='ada', email=None)]"
 
 
-WITHOUT_DUPLICATES = "    by_euros = zmqnet.index(rows, lambda row: row.euros, unique=True)\n" + migration(
-    "seen = set()", "rows.delete_where(lambda row: row['euros'] in seen or seen.add(row['euros']))"
+WITHOUT_DUPLICATES = (
+    "    by_euros = zmqnet.index(rows, lambda row: row.euros, unique=True)\n"
+    + migration(
+        "seen = set()",
+        "rows.delete_where(lambda row: row['euros'] in seen or seen.add(row['euros']))",
+    )
 )
 
 
@@ -185,7 +191,9 @@ def test_a_migration_adds_less_memory_than_four_times_the_records():
         assert peak_bytes(new) - before < 4 * size
 
 
-@pytest.mark.parametrize("stuck", ["while True: pass", "threading.Event().wait()"], ids=["busy", "blocked"])
+@pytest.mark.parametrize(
+    "stuck", ["while True: pass", "threading.Event().wait()"], ids=["busy", "blocked"]
+)
 def test_a_stuck_migration_does_not_keep_the_service_from_closing(stuck):
     with Mesh(run=0) as mesh:
         add_accounts(old := Program(mesh, EUROS), "4")
@@ -200,7 +208,9 @@ def test_a_rehearsal_reads_a_running_or_a_stopped_replica():
     program = HEAD + CENTS + "print(zmqnet.rehearse(Shop, 'shop.data').migrations)"
 
     def rehearse():
-        return proc.run(sys.executable, "-c", program, cwd=mesh.dir, extra_env=python.ENVIRONMENT, seconds=60)
+        return proc.run(
+            sys.executable, "-c", program, cwd=mesh.dir, extra_env=python.ENVIRONMENT, seconds=60
+        )
 
     with Mesh(run=0) as mesh:
         add_accounts(old := Program(mesh, EUROS), "4")
@@ -242,7 +252,9 @@ class Shop:
         archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
         command = "tar", "xf", archive, "--no-same-owner", "python.backup"
         assert proc.run(*command, cwd=mesh.dir, seconds=60).code == 0
-        restored = Program(mesh, source, "program='Jobs', restore='python.backup', restore_as_copy=True")
+        restored = Program(
+            mesh, source, "program='Jobs', restore='python.backup', restore_as_copy=True"
+        )
         assert restored("shop.call(Shop.price, 'thé'), shop.operator.backlog()") == f"({2**70}, [])"
         opened = "zmqnet.open_backup(Shop, 'python.backup', program='Jobs')"
         assert restored(f"{opened}.call(Shop.price, 'thé')") == str(2**70)
@@ -319,7 +331,10 @@ def test_an_outdated_replica_restarts_and_forwards_the_calls_that_keep_their_mea
         new = restart(mesh, programs, "alpha", CENTS)
         assert new("shop.call(Shop.deposit, 5)") == "105"
         outdated = restart(mesh, programs, "bravo", EUROS)
-        assert outdated("shop.call(Shop.delete, 1), shop.call(Shop.count), shop.is_replica") == "(None, 1, True)"
+        assert (
+            outdated("shop.call(Shop.delete, 1), shop.call(Shop.count), shop.is_replica")
+            == "(None, 1, True)"
+        )
         assert outdated("shop.call(Shop.where)") == str(new.proc.pid)
         assert replica(mesh, EUROS, "bravo")("shop.call(Shop.count)") == "1"  # a second worker
         old_call = '{"call": "deposit", "args": {"euros": 1}}'
@@ -345,7 +360,9 @@ def test_a_migration_that_kills_its_process_is_given_up_until_another_release_ar
         for name, program in programs.items():
             if program.proc.code is not None:  # as a supervisor does
                 programs[name] = replica(mesh, deadly, name)
-        return all(program.proc.err.matching("not ready.*migration.*lost") for program in programs.values())
+        return all(
+            program.proc.err.matching("not ready.*migration.*lost") for program in programs.values()
+        )
 
     with Mesh(run=0) as mesh:
         programs = three(mesh, EUROS)
@@ -354,7 +371,9 @@ def test_a_migration_that_kills_its_process_is_given_up_until_another_release_ar
             restart(mesh, programs, name, deadly)
         wait_until(has_backed_off, 90, "the release backs off")
         assert attempts_n(mesh) == 2
-        assert restart(mesh, programs, "alpha", CENTS)("shop.call(Shop.first)") == "[Row(cents=400)]"
+        assert (
+            restart(mesh, programs, "alpha", CENTS)("shop.call(Shop.first)") == "[Row(cents=400)]"
+        )
 
 
 def test_a_unique_index_ends_with_the_last_member_that_declares_it():

@@ -115,7 +115,9 @@ class Audit:
         scope, unchecked = Scope(), Scope()
         scope.must_be_present, unchecked.checks_constraints = self._must_be_present, False
         try:
-            value = field.codec.encode(field.codec.decode(from_json(to_json(old)), scope), unchecked)
+            value = field.codec.encode(
+                field.codec.decode(from_json(to_json(old)), scope), unchecked
+            )
         except Mismatch:
             return False
         if field.default is None:
@@ -123,12 +125,16 @@ class Audit:
         texts = (json.dumps(one, sort_keys=True) for one in (value, from_json(field.default)))
         return len(set(texts)) == 1
 
-    def _note_change(self, path: str, field: Field, old: Json, own: Json, is_in_record: bool) -> None:
+    def _note_change(
+        self, path: str, field: Field, old: Json, own: Json, is_in_record: bool
+    ) -> None:
         change = f"from {text_of_default(old)} to {text_of_default(own)}"
         remedy = "store the old value in a @zmqnet.migration"
         if is_in_record:
             remedy = f"declare the old value with zmqnet.IfAbsent(...), or {remedy}"
-        self.changed[path] = f"the default of {path} has changed {change}. Keep the default, or {remedy}"
+        self.changed[
+            path
+        ] = f"the default of {path} has changed {change}. Keep the default, or {remedy}"
         self.changed_ids.add(id(own))
         self._must_be_present[field] = f"is not stored, and {self.changed[path]}"
 
@@ -144,7 +150,8 @@ class Audit:
         def is_wanted(name: str) -> bool:
             prefix = f"{definition.name}.{name}"
             return not only_changed or any(
-                path == prefix or path.startswith((f"{prefix}.", f"{prefix}[")) for path in self.changed
+                path == prefix or path.startswith((f"{prefix}.", f"{prefix}["))
+                for path in self.changed
             )
 
         for field in definition.fields.values():
@@ -180,7 +187,9 @@ class Audit:
                     )
                 reader.decode(table.row, text)
             except Mismatch as mismatch:
-                yield str(mismatch.at(f"{table.stored_name}[{key_text[:100].decode(errors='ignore')}]"))
+                yield str(
+                    mismatch.at(f"{table.stored_name}[{key_text[:100].decode(errors='ignore')}]")
+                )
             if reader.extras:
                 self._note_unknown(reader)
 

@@ -49,7 +49,9 @@ def schema_text(version: int, fields: Fields, importing: Json = None) -> bytes:
 def with_manifest(schema: Json, store: Store) -> Json:
     """The stored schema, with the indexes and the members that the core keeps."""
     manifest = request(store, {"admin": "manifest"})
-    own = {name: schema[name] for name in ("format", "version", "fields", "import") if name in schema}
+    own = {
+        name: schema[name] for name in ("format", "version", "fields", "import") if name in schema
+    }
     return {**own, "indexes": manifest["indexes"], "members": manifest["members"]}
 
 

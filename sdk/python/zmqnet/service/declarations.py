@@ -118,7 +118,9 @@ class IndexType:
         parts = [self._add_part(column) for column in columns]
         self.is_unique = is_unique
         # This identifies the index. It has no name, so renaming an index in the class costs nothing.
-        self.declaration = to_json({"table": table.stored_name, "unique": is_unique, "parts": parts})
+        self.declaration = to_json(
+            {"table": table.stored_name, "unique": is_unique, "parts": parts}
+        )
 
     def _add_part(self, column: Column) -> Json:
         codec, path = self.table.row, []

@@ -155,7 +155,11 @@ class Signature:
         previous release can still run it after a rollback."""
         args = self.encode_args(given)
         optional = self._has_defaults and self.without_defaults(given)[1]
-        text = self._stored_head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+        text = (
+            self._stored_head
+            + args
+            + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+        )
         try:  # checks the call now, because later there is no caller who could be told
             self.args.plan.read(args, Scope())
             if len(text) > ALWAYS_PARSES_BYTES:  # it is one level deeper than its arguments

@@ -45,7 +45,10 @@ MEMBERS: dict[str, tuple[dict[str, type], dict[str, type]]] = {
     "timer": ({"call": str, "due": str}, {**OF_WORK, "id": str, "key": str}),
     "periodic": ({"call": str, "due": str}, OF_WORK),
     "task": ({"call": str}, {**OF_WORK, "id": str, "due": str}),
-    "idempotency_key": ({"key": str, "time": str, "code": int, "hashes": list, "reply": str}, {"version": int}),
+    "idempotency_key": (
+        {"key": str, "time": str, "code": int, "hashes": list, "reply": str},
+        {"version": int},
+    ),
     "end": ({}, {}),
 }
 CLASS_NAMES = {
@@ -152,7 +155,11 @@ def split_header(lines: typing.Iterator[bytes]) -> tuple[Json, typing.Iterator[b
     """The line of the type schema, or None if the file is not an export, and the other lines."""
     first = next(lines, b"").removeprefix(b"\xef\xbb\xbf")  # a byte order mark
     header = peek(first)
-    return (header, lines) if header.get("type") == "schema" else (None, itertools.chain([first], lines))
+    return (
+        (header, lines)
+        if header.get("type") == "schema"
+        else (None, itertools.chain([first], lines))
+    )
 
 
 def join_parts(store: Store, text: str) -> bytes:
@@ -246,7 +253,9 @@ class Loader:
     constraint was added, and work for functions of another release. In any other file, those are
     mistakes. Without a `definition`, the lines of an export are stored as they are."""
 
-    def __init__(self, store: Store, definition: Definition | None, catalog: Catalog, now_us: int) -> None:
+    def __init__(
+        self, store: Store, definition: Definition | None, catalog: Catalog, now_us: int
+    ) -> None:
         self._store = store
         self._definition = definition
         self._catalog = catalog
@@ -387,7 +396,9 @@ class Loader:
             raise mismatch.at(name)
 
     def _load_outcome(self, line: Json) -> None:
-        outcome = {name: line[name] for name in ("code", "hashes", "reply", "version") if name in line}
+        outcome = {
+            name: line[name] for name in ("code", "hashes", "reply", "version") if name in line
+        }
         outcome.update(key=parse_key(line), time_us=max(parse_time(line, "time"), 0))
         self._put("put_key", outcome, f"the idempotency key {show(outcome['key'])}")
 

@@ -129,7 +129,9 @@ def command(
     ...
 
 
-def command(function: typing.Any = None, *, internal: bool = False, since: int | None = None) -> typing.Any:
+def command(
+    function: typing.Any = None, *, internal: bool = False, since: int | None = None
+) -> typing.Any:
     """Marks a method that changes the state. Its parameters and its result need types.
 
     The leader runs the commands one at a time, each as a transaction. If a command raises an
@@ -185,7 +187,12 @@ def query(function: typing.Any = None, *, since: int | None = None) -> typing.An
 
 
 def periodic(
-    schedule: Duration | str, /, *, timezone: str | None = None, internal: bool = True, since: int | None = None
+    schedule: Duration | str,
+    /,
+    *,
+    timezone: str | None = None,
+    internal: bool = True,
+    since: int | None = None,
 ) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
     """Marks a command that runs by itself. All of its parameters need defaults.
 

@@ -96,7 +96,10 @@ class StoredData:
         self._chain = chain
         self._writes_n = 0
         self._loops: list[tuple[bytes, set[bytes]]] = []  # each prefix, and the keys added since
-        self._failure: tuple[BaseException | None, str] = (None, "")  # and the record that caused it
+        self._failure: tuple[BaseException | None, str] = (
+            None,
+            "",
+        )  # and the record that caused it
 
     @property
     def fields(self) -> StoredFields:
@@ -318,7 +321,10 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
             try:
                 visit(key, key_text, text)
             except Exception as error:
-                self._data._failure = error, f"{self._name}[{key_text[:100].decode(errors='ignore')}]"
+                self._data._failure = (
+                    error,
+                    f"{self._name}[{key_text[:100].decode(errors='ignore')}]",
+                )
                 raise
 
 

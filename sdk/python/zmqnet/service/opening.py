@@ -151,7 +151,9 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     definitions = [Definition(cls) for cls in services]
     options = DEFAULTS | options
     to_ms(options["timeout"])
-    check_flags(replica=options["replica"], wait=options["wait"], upgrade_backup=options["upgrade_backup"])
+    check_flags(
+        replica=options["replica"], wait=options["wait"], upgrade_backup=options["upgrade_backup"]
+    )
     limit = options["ready_timeout"]
     if limit is not None and not (isinstance(limit, (int, float)) and limit >= 0):
         raise ValueError(f"`ready_timeout` must be a number of seconds or None, not {limit!r}")

@@ -93,7 +93,9 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
     for name in values.keys() & (own_tables | tables.keys()):
         raise Misfit(f'{name} is a table, but also an ordinary field. Delete data.fields["{name}"]')
     for name in tables.keys() & (fields.keys() - own_tables):
-        raise Misfit(f'{name} is an ordinary field, but also a table. Call data.drop_table("{name}")')
+        raise Misfit(
+            f'{name} is an ordinary field, but also a table. Call data.drop_table("{name}")'
+        )
     for name in fields.keys() & old.keys():
         if foreign.is_untyped(old[name]["type"]) or old[name].get("origin") == "node":
             fields[name]["origin"] = "node"
@@ -108,7 +110,9 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
         fields[name] = describe_remains(chain.fields.get(name), {type(from_text(values[name]))})
     for name in sorted(tables.keys() - fields.keys()):
         is_written = name in chain.written_tables
-        fields[name] = describe_table(tables[name]["type"][0]["key"]) if is_written else tables[name]
+        fields[name] = (
+            describe_table(tables[name]["type"][0]["key"]) if is_written else tables[name]
+        )
     # An unfinished import cannot continue, because the rest of its file has the old version.
     importing = chain.schema.get("import")
     return schema_text(definition.version, fields, importing and {**importing, "id": ""})
@@ -135,7 +139,11 @@ class Release:
         self._context = context
         self._is_at_replica = is_at_replica
         self._chain: Chain | None = None
-        info = {"queries": list(definition.queries), "services": list(services), "paused": int(is_paused)}
+        info = {
+            "queries": list(definition.queries),
+            "services": list(services),
+            "paused": int(is_paused),
+        }
         self.options = (
             definition.version,
             min(definition.migrations, default=2) - 1,

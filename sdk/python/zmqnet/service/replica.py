@@ -295,7 +295,9 @@ class RunningService:
         # When the schema was read: the executor's revision, the report, and the time.
         self._reviewed: tuple[bytes | None, Report | None, float] = (None, None, 0.0)
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
-        release = Release(hosted.definition, context, True, programs, hosted.is_paused, hosted.upgrade_backup)
+        release = Release(
+            hosted.definition, context, True, programs, hosted.is_paused, hosted.upgrade_backup
+        )
         driver = lib.Driver(hosted.definition.declarations, release)
         self.report = Report(*driver.report())
         self._watchdog = Watchdog(hosted.run_timeout)

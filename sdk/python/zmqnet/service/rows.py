@@ -328,7 +328,9 @@ class Rows:
                 try:
                     self._update_index(index, row, before, after)
                 except Mismatch as mismatch:
-                    index.reject(store, mismatch if index.is_in_use else mismatch.at(self.name_of(row)))
+                    index.reject(
+                        store, mismatch if index.is_in_use else mismatch.at(self.name_of(row))
+                    )
 
     def _update_index(self, index: StoredIndex, row: Row, before: Json, after: Json) -> None:
         old, new = values_in(index, before), values_in(index, after)

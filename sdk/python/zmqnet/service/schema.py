@@ -210,7 +210,9 @@ def check_key_for_node(key: Type, path: str) -> None:
             )
 
 
-def with_defaults_of_node(declared: Fields, own: Type, path: str, changed: typing.Container[int]) -> Type:
+def with_defaults_of_node(
+    declared: Fields, own: Type, path: str, changed: typing.Container[int]
+) -> Type:
     """The type for a value from Node.js. Old rows keep the `declared` defaults of their table."""
     if not any("default" in field for field in declared.values()):
         return own

@@ -95,7 +95,9 @@ def rehearse(
     seconds, peak_bytes = time.monotonic() - since, memory_bytes("VmHWM") - memory_before
 
     store, limit = world.read(), records_bytes_max or lib.default_records_limit()
-    migrations = {n: m.function.__name__ for n, m in sorted(definition.migrations.items()) if n > version}
+    migrations = {
+        n: m.function.__name__ for n, m in sorted(definition.migrations.items()) if n > version
+    }
     problems = [] if migrations else problems_in(store, service)[0]  # a migration is validated
     if not (fits := store.size() <= max(limit, bytes_before)):
         problems.insert(
@@ -120,7 +122,9 @@ def rehearse(
 def memory_bytes(name: str) -> int:
     """A line of /proc/self/status, or 0 without that file."""
     with contextlib.suppress(OSError):
-        if found := re.search(rf"{name}:\s*(\d+) kB", pathlib.Path("/proc/self/status").read_text()):
+        if found := re.search(
+            rf"{name}:\s*(\d+) kB", pathlib.Path("/proc/self/status").read_text()
+        ):
             return int(found[1]) << 10
     return 0
 
@@ -151,7 +155,11 @@ def problems_in(store: Store, cls: type) -> tuple[list[str], list[str]]:
 
 
 def check_upgrades(
-    service: type, directory: Path, *, program: str | None = None, unused: typing.Collection[str] = ()
+    service: type,
+    directory: Path,
+    *,
+    program: str | None = None,
+    unused: typing.Collection[str] = (),
 ) -> None:
     """Upgrade the saved state of each earlier release to this class, as a customer's replica would.
 
@@ -210,4 +218,6 @@ def check_upgrades(
 
     lines = [f"{path}: {text}" for path in paths for text in problems[path][:PROBLEMS_SHOWN]]
     if lines:
-        raise AssertionError("\n".join([f"{name} cannot upgrade every release:", *lines])) from cause
+        raise AssertionError(
+            "\n".join([f"{name} cannot upgrade every release:", *lines])
+        ) from cause

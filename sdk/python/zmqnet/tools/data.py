@@ -30,7 +30,6 @@ from .copies import copy_state, progress, say
 from .target import Target
 
 
-
 def summary_of(store: Store) -> str:
     of_core = request(store, {"admin": "count"})
     counts = {
@@ -115,7 +114,9 @@ def load_with_class(header: Json, lines: typing.Iterator[bytes], cls: type) -> l
     return world
 
 
-def load_lines(header: Json, lines: typing.Iterator[bytes], send: typing.Callable[[Json], Json]) -> None:
+def load_lines(
+    header: Json, lines: typing.Iterator[bytes], send: typing.Callable[[Json], Json]
+) -> None:
     id = secrets.token_hex(8)
     while not send({"admin": "begin_import", "id": id, "header": header}):
         pass
@@ -168,7 +169,9 @@ def rehearse(arguments: argparse.Namespace) -> None:
     target = Target(arguments, needs_class=True)
     limit = target.options["records_bytes_max"]
     limit = limit.get(target.cls) if isinstance(limit, dict) else limit
-    result = upgrades.rehearse(target.cls, arguments.source, program=target.name, records_bytes_max=limit)
+    result = upgrades.rehearse(
+        target.cls, arguments.source, program=target.name, records_bytes_max=limit
+    )
     print(result, flush=True)
     if result.problems:
         raise Error(f"this release does not fit the data (problems: {len(result.problems):,})")
