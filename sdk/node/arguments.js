@@ -37,13 +37,13 @@ export class Shards {
     }
 }
 
-/* For services only: the `state` of a transactional log, which uses the service core. `execute` and
- * `query` get the request or query, and then the handle and the number of the log for the addon.
- * `runner` is the Runner of the tasks. */
+/* For services only: the `state` of a transactional log, which uses the service core. `execute`,
+ * `query` and `rollout` get their subject, and then the handle and the number of the log for the
+ * addon. `runner` is the Runner of the tasks. */
 export class Transactions {
-    constructor({ execute, query, nextTime, runner, functions, isPaused, recordsBytesMax }) {
-        Object.assign(this, { execute, query, nextTime, runner });
-        this.options = { isTransactional: true, functions, isPaused, recordsBytesMax };
+    constructor({ execute, query, nextTime, rollout, runner, ...options }) {
+        Object.assign(this, { execute, query, nextTime, rollout, runner });
+        this.options = { isTransactional: true, ...options };
     }
 }
 
@@ -147,6 +147,8 @@ export const SERVICE_RULES = {
     commands: FUNCTIONS,
     queries: FUNCTIONS,
     migrations: FUNCTIONS,
+    since: [isPlain, "a plain object with a version for each function whose meaning has changed"],
+    upgradeBackup: FLAG,
     tasks: FUNCTIONS,
     periodic: [isPlain, "a plain object with the schedule of each periodic command"],
     internal: NAMES,

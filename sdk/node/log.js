@@ -222,6 +222,10 @@ export class Log {
         return this.#state.execute(request, this.#native, this.number);
     }
 
+    rollout(job) {
+        return this.#state.rollout(job, this.#native, -this.number);
+    }
+
     nextTime(question) {
         return this.#state.nextTime(question);
     }

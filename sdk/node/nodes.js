@@ -417,6 +417,7 @@ export class Replica extends MeshNode {
             "load",
             "sync",
             "nextTime",
+            "rollout",
             "wake",
         ])
             handlers[callback] = (number, value) => logOf(number)[callback](value);

@@ -31,12 +31,14 @@ export interface SandboxBase<Commands extends Methods, Queries extends Methods> 
     using(options: { key: string }): Sandbox<Commands, Queries>;
     /**
      * Deploys another definition on the same data, and returns a sandbox for it. The deploy builds
-     * the definition's indexes and runs its migrations. Pass an earlier definition to test a
-     * rollback. If `upgrade()` throws, this sandbox keeps working.
+     * the definition's indexes and runs its migrations. Pass an earlier definition of the same
+     * version to test a rollback. If `upgrade()` throws, this sandbox keeps working.
      * @throws {MeshError} if the definition would be refused at startup
      * @throws {Failed} if a migration fails
      */
     upgrade<C extends Methods, Q extends Methods>(definition: Definition<C, Q>): Sandbox<C, Q>;
+    /** Writes the data, the timers and the tasks as an export, for {@link checkUpgrades}. */
+    save(path: string): void;
 }
 
 /** What {@link sandbox} returns. A command or a query hides a member of the same name. */
@@ -56,3 +58,12 @@ export function sandbox<Commands extends Methods, Queries extends Methods>(
     definition: Definition<Commands, Queries>,
     options?: { time?: Date },
 ): Sandbox<Commands, Queries>;
+
+/**
+ * Upgrades each `.json` or `.jsonl` file that {@link SandboxBase.save} has written to the directory,
+ * as for a customer who skips all releases in between.
+ *
+ * @throws {AssertionError} if the directory has no such file. Otherwise the error lists, for each
+ * file: a refusal, a failed migration, changed defaults, and data that the definition does not know
+ */
+export function checkUpgrades(definition: Definition<any, any>, directory: string): void;

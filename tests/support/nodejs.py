@@ -67,9 +67,9 @@ def install_zod():
     (_modules() / "zod").symlink_to(built.node_types() / "zod")
 
 
-def start(mesh, name, *args):
+def start(mesh, name, *args, **more):
     """Starts a program beside the peers file."""
-    return mesh.spawn("node", program(name), *args)
+    return mesh.spawn("node", program(name), *args, **more)
 
 
 def start_text(mesh, text, *args):
@@ -97,24 +97,25 @@ def run_alone(name, *args, **more):
 class Worker:
     """A process that opens a service, and evaluates one JavaScript expression at a time."""
 
-    def __init__(self, mesh, definition="shop()", **options):
-        """Begins to open the service."""
-        self.proc = start(mesh, "evaluator.mjs")
+    def __init__(self, mesh, definition="shop()", extra_env={}, **options):
+        """Begins to open the service `s`. With an array of definitions, `all` has their handles."""
+        self.proc = start(mesh, "evaluator.mjs", extra_env=extra_env)
         self._lines = 1
         options = json.dumps({"timeout": 120000, **options})
-        self.proc.write(f"open({definition}, {options}).then((opened) => void (s = opened))\n")
+        opening = f"zmqnet.openAll([{definition}].flat(), {options})"
+        self.proc.write(f"{opening}.then((opened) => void ([s] = all = opened))\n")
 
-    def _outcome(self):
+    def _outcome(self, seconds=30):
         wait_until(
             lambda: len(self.proc.out.all()) >= self._lines or self.proc.code is not None,
-            30,
+            seconds,
             "an answer",
         )
         assert self.proc.code is None
         return json.loads(self.proc.out.all()[self._lines - 1])
 
-    def opened(self):
-        assert self._outcome() == {"value": None}
+    def opened(self, seconds=30):
+        assert self._outcome(seconds) == {"value": None}
         return self
 
     def refusal(self):

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/le64.h"
+#include "records/txn.h"
 
 /* One byte more than a name may have, so that the core refuses a longer name. */
 #define NAME_BYTES (ZN_FUNCTION_NAME_MAX + 2)
@@ -30,6 +31,7 @@ struct zmqnet_function *core_to_functions(napi_env env, napi_value array, size_t
             .is_internal = js_to_bool(env, js_get(env, given, "isInternal")),
             .timeout_ms = js_to_uint32(env, js_get(env, given, "timeout")),
             .concurrency = js_to_uint32(env, js_get(env, given, "concurrency")),
+            .since = js_to_uint32(env, js_get(env, given, "since")),
         };
         if (js_to_bool(env, js_get(env, given, "hasCron")))
             functions[i].interval_ms = ZN_INTERVAL_OF_PACKAGE;
@@ -82,6 +84,126 @@ struct zn_attempt_outcome core_to_outcome(napi_env env, napi_value outcome, char
     read.result = is_read ? result : ZN_ATTEMPT_CANCELLED;
     return read;
 }
+
+/* ---- the rollout ---- */
+
+napi_value core_job(napi_env env, const struct core_job *job)
+{
+    napi_value value = js_object(env);
+    js_set(env, value, "name", js_text(env, job->name));
+    js_set(env, value, "number", js_number(env, job->number));
+    js_set(env, value, "declaration", js_bytes(env, job->declaration.at, job->declaration.n));
+    js_set(env, value, "cursor", js_bytes(env, job->cursor.at, job->cursor.n));
+    return value;
+}
+
+static int run_job(struct core_rollout *rollout, struct answer *answer, const struct core_job *job,
+                   struct zn_slice *out)
+{
+    free(answer->reply);
+    *answer = (struct answer){0};
+    if (!rollout->ask(job, answer, rollout->arg)) {
+        *out = zn_slice_of("the JavaScript thread has ended or is out of memory");
+        return ZMQNET_CODE_NOT_YET;
+    }
+    *out = (struct zn_slice){answer->reply ? answer->reply : "", answer->reply_bytes};
+    return answer->code;
+}
+
+static int on_migrate(zmqnet_txn *txn, uint32_t version, struct zn_slice *out, void *arg)
+{
+    struct core_rollout *rollout = arg;
+    const struct core_job job = {.name = "migrate", .txn = txn, .number = version};
+    return run_job(rollout, &rollout->of_job, &job, out);
+}
+
+static int on_validate(zmqnet_txn *txn, struct zn_slice *out, void *arg)
+{
+    struct core_rollout *rollout = arg;
+    const struct core_job job = {.name = "validate", .txn = txn};
+    return run_job(rollout, &rollout->of_job, &job, out);
+}
+
+static int on_compare(zmqnet_txn *txn, struct zn_slice *out, void *arg)
+{
+    struct core_rollout *rollout = arg;
+    const struct core_job job = {.name = "compare", .txn = txn};
+    return run_job(rollout, &rollout->of_job, &job, out);
+}
+
+static int on_build_index(zmqnet_txn *txn, uint32_t id, struct zn_slice declaration,
+                          struct zn_slice cursor, struct zn_slice *out, void *arg)
+{
+    struct core_rollout *rollout = arg;
+    struct answer *answer = txn->draft ? &rollout->of_job : &rollout->of_step;
+    /* The cursor may be the previous reply, so that reply must outlive the question. */
+    void *previous = answer->reply;
+    answer->reply = NULL;
+    const struct core_job job = {"buildIndex", txn, id, declaration, cursor};
+    int code = run_job(rollout, answer, &job, out);
+    free(previous);
+    return code;
+}
+
+static struct zn_slice to_slice(napi_env env, napi_value buffer)
+{
+    const struct js_span span = js_to_span(env, buffer);
+    return (struct zn_slice){span.data, span.bytes};
+}
+
+int core_describe(napi_env env, napi_value options, struct zn_release *release,
+                  struct core_rollout *rollout, struct zmqnet_diag *diag)
+{
+    napi_value array = js_get(env, options, "indexes");
+    uint32_t n = 0;
+    napi_get_array_length(env, array, &n);
+    struct zn_slice *indexes = calloc((size_t)n + 1, sizeof *indexes);
+    if (!indexes) {
+        *diag = (struct zmqnet_diag){.code = ZMQNET_ENOMEM};
+        return ZMQNET_ENOMEM;
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        napi_value declaration = NULL;
+        napi_get_element(env, array, i, &declaration);
+        indexes[i] = to_slice(env, declaration);
+    }
+    const struct zn_release_options described = {
+        .version = js_to_uint32(env, js_get(env, options, "version")),
+        .oldest_version = js_to_uint32(env, js_get(env, options, "oldestVersion")),
+        .id = to_slice(env, js_get(env, options, "id")),
+        .info = to_slice(env, js_get(env, options, "info")),
+        .indexes = indexes,
+        .indexes_n = n,
+        .skips_backup = js_to_bool(env, js_get(env, options, "skipsBackup")),
+        .migrate = on_migrate,
+        .validate = on_validate,
+        .compare = on_compare,
+        .build_index = on_build_index,
+        .arg = rollout,
+    };
+    int rc = zn_release_describe(release, &described, diag);
+    free(indexes);
+    return rc;
+}
+
+void core_rollout_close(struct core_rollout *rollout)
+{
+    free(rollout->of_step.reply);
+    free(rollout->of_job.reply);
+}
+
+napi_value core_report(napi_env env, const struct zn_rollout_report *report)
+{
+    napi_value value = js_object(env);
+    js_set(env, value, "standing", js_text(env, zn_standing_name(report->standing)));
+    js_set(env, value, "dataVersion", js_number(env, report->data_version));
+    js_set(env, value, "isReady", js_bool(env, report->is_ready));
+    js_set(env, value, "isFatal", js_bool(env, report->is_fatal));
+    js_set(env, value, "why", js_text(env, report->why));
+    return value;
+}
+
+/* ---- cron expressions ---- */
 
 napi_value core_schedule(napi_env env, const void *data)
 {

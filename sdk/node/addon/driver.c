@@ -5,6 +5,7 @@
 
 #include "addon.h"
 #include "core.h"
+#include "log/host/log.h"
 #include "service/driver.h"
 
 /* The loop calls this in each turn while there are orders, so one event must stand for all. */
@@ -29,6 +30,45 @@ static uint64_t next_time(uint32_t function, uint64_t after_us, void *arg)
     return core_take_time(&answer);
 }
 
+struct asked_job {
+    struct log *log;
+    const struct core_job *job;
+};
+
+static napi_value job_to_js(napi_env env, const void *data)
+{
+    const struct asked_job *asked = data;
+    asked->log->rollout_txn = asked->job->txn;
+    return core_job(env, asked->job);
+}
+
+/* A job of the rollout stays in the driver's thread, and sends only its callbacks to JavaScript. So
+ * the event loop gets a turn between two of them, and a migration that calls process.exit() does not
+ * have to wait for its own job. */
+static bool ask_rollout(const struct core_job *job, struct answer *answer, void *arg)
+{
+    struct log *log = arg;
+    const struct asked_job asked = {log, job};
+    return mailbox_ask(log->mailbox, "rollout", log->number, job_to_js, &asked, answer);
+}
+
+/* A migration occupies the JavaScript thread. If the log's callbacks waited for that thread, they
+ * would count as stuck, and the migrating replica would lose its leadership. The core refuses the
+ * program's calls meanwhile, so these callbacks do not need JavaScript. */
+static void run_callbacks(void (*work)(void *), void *work_arg, void *arg)
+{
+    struct log *log = arg;
+    struct zn_rollout_report report;
+    zn_service_driver_report(log->driver, &report);
+    log->avoids_javascript =
+        report.standing == ZN_STANDING_WAITING || report.standing == ZN_STANDING_MIGRATING;
+    if (log->avoids_javascript)
+        work(work_arg);
+    else
+        mailbox_run(work, work_arg, log->mailbox);
+    log->avoids_javascript = false;
+}
+
 void driver_attach(napi_env env, struct log *log, napi_value options)
 {
     size_t n;
@@ -43,14 +83,24 @@ void driver_attach(napi_env env, struct log *log, napi_value options)
         struct zn_release *release = zn_service_driver_release(log->driver);
         release->is_of_package = true;
         release->next_time = next_time;
+        log->rollout = (struct core_rollout){.ask = ask_rollout, .arg = log};
+        rc = core_describe(env, js_get(env, options, "release"), release, &log->rollout, &diag);
+    }
+    if (rc == 0) {
+        const struct log *other = log->next;
+        while (other && !other->driver)
+            other = other->next;
         const struct zn_service_owner owner = {
             .wake = wake,
             .arg = log,
             .is_paused = js_to_bool(env, js_get(env, options, "isPaused")),
+            .sibling = other ? other->driver : NULL,
         };
         rc = zn_service_driver_attach(log->driver, log->raft, owner, &diag);
     }
-    if (rc != 0)
+    if (rc == 0)
+        zn_log_set_runner(log->raft, run_callbacks, log);
+    else
         js_check(env, rc, diag.text);
 }
 
@@ -75,6 +125,17 @@ napi_value addon_start_work(napi_env env, napi_callback_info info)
     if (log)
         zn_service_driver_start_work(log->driver);
     return NULL;
+}
+
+napi_value addon_rollout_report(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct log *log = log_of(env, &arguments);
+    struct zn_rollout_report report;
+    if (!log)
+        return NULL;
+    zn_service_driver_report(log->driver, &report);
+    return core_report(env, &report);
 }
 
 napi_value addon_take_order(napi_env env, napi_callback_info info)

@@ -5,6 +5,7 @@
 
 #include "mesh/loop/module.h"
 #include "service/driver.h"
+#include "watchdog.h"
 
 /* What may wait for a JavaScript thread that is busy. */
 #define MESSAGES_BYTES_MAX (64u << 20)
@@ -45,6 +46,7 @@ void handle_close_library(struct handle *handle)
             zn_service_driver_detach(log->driver);
         zmqnet_raft_close(&log->raft);
         zn_service_driver_close(&log->driver);
+        core_rollout_close(&log->rollout);
         free(log->last.reply);
         free(log->saved.reply);
         free(log->shards);
@@ -80,13 +82,13 @@ static void close_now(void *arg)
  */
 static void stop_during_work(struct handle *handle)
 {
+    mailbox_keep_alive(&handle->mailbox, false);
+    mailbox_shut(&handle->mailbox); /* first, because a job of the rollout may wait for an answer */
     /* Once the handle is closed, its logs belong to the job. */
     for (struct log *log = handle->is_closed ? NULL : handle->logs; log; log = log->next)
         if (log->driver)
             zn_service_driver_detach(log->driver);
     handle->is_closed = true;
-    mailbox_keep_alive(&handle->mailbox, false);
-    mailbox_shut(&handle->mailbox);
     /* Even if a job is closing the library, the node exists, because that job waits for the log. */
     zn_node_forgo_stop_snapshot(handle->node); /* which would wait for this very callback */
     zmqnet_stop(handle->node, 0);
@@ -96,6 +98,7 @@ void handle_destroy(struct handle *handle)
 {
     if (handle->mailbox.is_shut)
         return;
+    watchdog_forget_flag(); /* a migration may be exiting, and its flag is about to be freed */
     if (handle->mailbox.working_n > 0) {
         stop_during_work(handle);
         return;

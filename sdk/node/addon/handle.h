@@ -8,6 +8,7 @@
 #include <zmqnet_http.h>
 
 #include "batches.h"
+#include "core.h"
 #include "mailbox.h"
 
 /* Shard i of the log n has the number n * SHARD_NUMBERS + i, as in log.js. */
@@ -24,6 +25,9 @@ struct log {
     zmqnet_txn *txn; /* while JavaScript runs `execute`, or `query` of a transactional log */
     struct zn_service_driver *driver; /* of a transactional log */
     atomic_bool is_woken;             /* JavaScript has been told to take the driver's orders */
+    struct core_rollout rollout;
+    zmqnet_txn *rollout_txn; /* of the last callback of the rollout; only for the JavaScript thread */
+    bool avoids_javascript;  /* in the present series of callbacks: see driver.c */
     /* Of a sharded log. JavaScript uses one only between its `createShard` and `dropShard`. */
     struct log **shards;
 };

@@ -57,6 +57,8 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
                     void *arg)
 {
     struct log *log = arg;
+    if (log->avoids_javascript)
+        return ZMQNET_CANNOT_APPLY;
     forget(&log->last);
     log->txn = query->txn;
     bool is_answered =
@@ -76,7 +78,13 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
                       size_t *reply_bytes, void *arg)
 {
     static const char no_answer[] = "the leader's JavaScript thread has ended or is out of memory";
+    static const char migrating[] = "the leader is migrating the data";
     struct log *log = arg;
+    if (log->avoids_javascript) {
+        *reply = migrating;
+        *reply_bytes = strlen(migrating);
+        return ZMQNET_CODE_NOT_YET;
+    }
     forget(&log->last);
     log->txn = txn;
     bool is_answered =

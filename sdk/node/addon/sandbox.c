@@ -10,13 +10,15 @@
 
 #include "addon.h"
 #include "core.h"
+#include "log/host/limits.h"
 #include "os/entropy.h"
+#include "os/memory.h"
 #include "service/core/sandbox.h"
 #include "structs.h"
 
 struct world {
     struct zn_sandbox sandbox;
-    zmqnet_txn *txn;      /* while JavaScript runs `execute` or `query` */
+    zmqnet_txn *txn;      /* while JavaScript runs a handler */
     unsigned owners_n;    /* the JavaScript value, and the releases */
     int64_t copied_bytes; /* of a backup, so that the garbage collector knows what it can free */
 };
@@ -28,6 +30,7 @@ struct release {
     napi_env env;
     napi_value handlers;
     struct answer last; /* whose reply the core may still use */
+    struct core_rollout rollout;
 };
 
 static void *unwrap(napi_env env, napi_value value)
@@ -89,6 +92,19 @@ napi_value addon_world_time(napi_env env, napi_callback_info info)
 {
     const struct world *world = unwrap(env, js_arguments(env, info).at[0]);
     return world ? js_count(env, world->sandbox.time_us) : NULL;
+}
+
+napi_value addon_world_bytes(napi_env env, napi_callback_info info)
+{
+    const struct world *world = unwrap(env, js_arguments(env, info).at[0]);
+    return world ? js_count(env, world->sandbox.records.now.published.bytes) : NULL;
+}
+
+/* Of the only service of a replica on this machine. A sandbox itself has no limit. */
+napi_value addon_default_records_limit(napi_env env, napi_callback_info info)
+{
+    (void)info;
+    return js_count(env, zn_memory_limit_bytes() / ZN_RECORDS_MEMORY_DIVISOR);
 }
 
 zmqnet_txn *sandbox_txn(napi_env env, napi_value value)
@@ -158,6 +174,17 @@ static uint64_t next_time(uint32_t function, uint64_t after_us, void *release)
     return core_take_time(&answer);
 }
 
+static napi_value job_to_js(napi_env env, const void *job) { return core_job(env, job); }
+
+static bool ask_rollout(const struct core_job *job, struct answer *answer, void *arg)
+{
+    struct release *release = arg;
+    release->world->txn = job->txn;
+    bool is_answered = ask(release, "rollout", job_to_js, job, answer);
+    release->world->txn = NULL;
+    return is_answered;
+}
+
 /* ---- releases ---- */
 
 static void drop_release(napi_env env, void *arg, void *hint)
@@ -165,6 +192,7 @@ static void drop_release(napi_env env, void *arg, void *hint)
     struct release *release = arg;
     zn_sandbox_leave(&release->joined);
     drop_world(env, release->world, hint);
+    core_rollout_close(&release->rollout);
     free(release->last.reply);
     free(release);
 }
@@ -181,6 +209,15 @@ napi_value addon_join_world(napi_env env, napi_callback_info info)
     struct zmqnet_diag diag = {0};
     int rc = release ? zn_core_open(&release->joined.core, functions, n, &diag) : ZMQNET_ENOMEM;
     free(functions);
+    napi_valuetype type = napi_undefined;
+    napi_typeof(env, arguments.at[2], &type);
+    if (rc == 0)
+        release->joined.core.release.is_of_package = true;
+    if (rc == 0 && type == napi_object) {
+        release->rollout = (struct core_rollout){.ask = ask_rollout, .arg = release};
+        rc = core_describe(env, arguments.at[2], &release->joined.core.release, &release->rollout,
+                           &diag);
+    }
     if (rc != 0) {
         if (release)
             zn_core_close(&release->joined.core);
@@ -190,7 +227,6 @@ napi_value addon_join_world(napi_env env, napi_callback_info info)
     struct zn_core *core = &release->joined.core;
     core->execute = on_execute;
     core->query = on_query;
-    core->release.is_of_package = true;
     core->release.next_time = next_time;
     core->release.arg = release;
     zn_entropy(core->secret, sizeof core->secret);
@@ -206,7 +242,7 @@ napi_value addon_join_world(napi_env env, napi_callback_info info)
 static struct release *enter(napi_env env, const struct js_arguments *arguments)
 {
     struct release *release = unwrap(env, arguments->at[0]);
-    if (release && release->world->sandbox.is_in_call) {
+    if (release && (release->world->sandbox.is_in_call || release->world->txn)) {
         js_check(env, ZMQNET_EDEADLK, "a command or a query cannot call its own sandbox");
         return NULL;
     }
@@ -215,6 +251,17 @@ static struct release *enter(napi_env env, const struct js_arguments *arguments)
         release->handlers = arguments->at[1];
     }
     return release;
+}
+
+napi_value addon_sandbox_deploy(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct release *release = enter(env, &arguments);
+    struct zn_rollout_report report;
+    if (!release)
+        return NULL;
+    zn_sandbox_deploy(&release->joined, &report);
+    return core_report(env, &report);
 }
 
 /* Returns { status, code, reply }. */

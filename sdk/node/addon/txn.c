@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The transaction of the `execute` or `query` that JavaScript is running. The log's thread waits
- * for that handler, so the two threads never use the transaction at the same time.
+ * The transaction of the `execute`, `query` or `rollout` that JavaScript is running. The library's
+ * thread waits for that handler, so the two threads never use the transaction at once.
  *
  * Keys are strings with one character for each byte, because they are much cheaper to make than
  * Buffers, and a Map can compare them. Values are UTF-8, unless the caller says that they are
@@ -11,8 +11,10 @@
 
 #include "addon.h"
 #include "handle.h"
+#include "records/txn.h"
 #include "sandbox.h"
 #include "service/core/core.h"
+#include "watchdog.h"
 
 /* The bits of the `mode` of txnNext(), as in service/store.js. */
 #define REVERSE 1
@@ -45,20 +47,25 @@ static napi_value make_string(napi_env env, const void *data, size_t bytes, bool
     return value;
 }
 
-/* The first two arguments name a log or a world. Throws and returns NULL without a transaction. */
+/* The first two arguments name a log or a world. A negative number names the log's rollout. Throws
+ * and returns NULL without a transaction. */
 static zmqnet_txn *txn_of(napi_env env, const struct js_arguments *arguments)
 {
-    uint32_t number;
-    if (napi_get_value_uint32(env, arguments->at[1], &number) != napi_ok)
+    int32_t number;
+    if (napi_get_value_int32(env, arguments->at[1], &number) != napi_ok)
         return NULL;
     if (number == 0)
         return sandbox_txn(env, arguments->at[0]);
     const struct handle *handle = handle_of(env, arguments->at[0]);
     if (!handle)
         return NULL;
-    for (const struct log *log = handle->logs; log; log = log->next)
-        if (log->number == number && log->txn)
-            return log->txn;
+    for (const struct log *log = handle->logs; log; log = log->next) {
+        if (log->number != (uint64_t)labs(number))
+            continue;
+        zmqnet_txn *txn = number < 0 ? log->rollout_txn : log->txn;
+        if (txn)
+            return txn;
+    }
     js_check(env, ZMQNET_ESTATE,
              "the state can be used only while a command or a query is running");
     return NULL;
@@ -168,7 +175,9 @@ napi_value addon_txn_enter(napi_env env, napi_callback_info info)
     struct key name;
     if (!txn || !read_text(env, arguments.at[2], &name).at)
         return NULL;
-    return js_number(env, zmqnet_txn_enter(txn, name.data));
+    uint32_t version = js_to_uint32(env, arguments.at[3]);
+    uint32_t since = js_to_uint32(env, arguments.at[4]);
+    return js_number(env, zmqnet_txn_enter_versioned(txn, name.data, version, since));
 }
 
 napi_value addon_txn_is_repeat(napi_env env, napi_callback_info info)
@@ -254,4 +263,78 @@ napi_value addon_txn_request(napi_env env, napi_callback_info info)
     js_set(env, value, "code", js_number(env, code));
     js_set(env, value, "reply", make_string(env, reply.at ? reply.at : "", reply.n, false));
     return value;
+}
+
+/* ---- in a callback of the rollout ---- */
+
+struct conversion {
+    napi_env env;
+    napi_value convert;
+    bool has_failed; /* an exception is pending, so the remaining items stay as they are */
+    struct key function;
+    void *body;
+};
+
+static bool convert_item(struct zmqnet_stored_work *work, void *arg)
+{
+    struct conversion *c = arg;
+    napi_env env = c->env;
+    napi_handle_scope scope;
+    if (c->has_failed || napi_open_handle_scope(env, &scope) != napi_ok)
+        return true;
+    const napi_value given[] = {make_string(env, work->id, work->id_bytes, false),
+                                make_string(env, work->body, work->body_bytes, false)};
+    napi_value result = NULL, function = NULL, body = NULL;
+    bool is_kept = true;
+    c->has_failed =
+        napi_call_function(env, js_undefined(env), c->convert, 2, given, &result) != napi_ok ||
+        napi_is_array(env, result, &is_kept) != napi_ok;
+    if (!c->has_failed && is_kept) {
+        size_t bytes = 0;
+        free(c->body);
+        c->body = NULL;
+        napi_get_element(env, result, 0, &function);
+        napi_get_element(env, result, 1, &body);
+        c->has_failed =
+            !read_text(env, function, &c->function).at || !copy_text(env, body, &c->body, &bytes);
+        if (!c->has_failed) {
+            work->function = c->function.data;
+            work->body = c->body;
+            work->body_bytes = bytes;
+        }
+    }
+    napi_close_handle_scope(env, scope);
+    return is_kept;
+}
+
+napi_value addon_txn_migrate_work(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    struct key name;
+    if (!txn || !read_text(env, arguments.at[2], &name).at)
+        return NULL;
+    struct conversion conversion = {.env = env, .convert = arguments.at[3]};
+    int rc = zmqnet_migrate_work(txn, name.data, convert_item, &conversion);
+    free(conversion.body);
+    return conversion.has_failed ? NULL : js_number(env, rc);
+}
+
+napi_value addon_txn_release_replaced(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    if (txn)
+        zn_core_release_replaced(txn);
+    return NULL;
+}
+
+napi_value addon_txn_run_until_cancelled(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    zmqnet_txn *txn = txn_of(env, &arguments);
+    if (!txn)
+        return NULL;
+    return watchdog_run_until(env, arguments.at[2], arguments.at[3],
+                              txn->draft ? &txn->draft->is_cancelled : NULL);
 }

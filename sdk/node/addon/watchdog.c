@@ -7,6 +7,8 @@
  * The thread counts its own ticks instead of reading a clock, because time also passes while the
  * whole process is stopped.
  */
+#include "watchdog.h"
+
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -25,9 +27,10 @@ void v8_terminate(void *isolate) V8_METHOD("_ZN2v87Isolate18TerminateExecutionEv
 void v8_cancel_terminate(void *isolate) V8_METHOD("_ZN2v87Isolate24CancelTerminateExecutionEv");
 
 struct watched_call {
-    uint32_t interrupt_ms;
-    uint32_t fatal_ms;
-    uint32_t elapsed_ms;
+    uint64_t interrupt_ms;
+    uint64_t fatal_ms;
+    uint64_t elapsed_ms;
+    const atomic_bool *is_cancelled; /* may be NULL */
     bool is_interrupted;
 };
 
@@ -41,6 +44,8 @@ struct watchdog {
     bool is_idle;
     bool is_closed;
 };
+
+static _Thread_local struct watchdog *busy_watchdog; /* while this thread is in a watched call */
 
 static void end_process(void)
 {
@@ -57,7 +62,8 @@ static void tick(const struct watchdog *watchdog, struct watched_call *call)
 {
     if (call->elapsed_ms >= call->fatal_ms)
         end_process();
-    if (call->elapsed_ms >= call->interrupt_ms && watchdog->isolate) {
+    bool is_cancelled = call->is_cancelled && atomic_load(call->is_cancelled);
+    if ((is_cancelled || call->elapsed_ms >= call->interrupt_ms) && watchdog->isolate) {
         call->is_interrupted = true;
         v8_terminate(watchdog->isolate);
     }
@@ -119,6 +125,7 @@ napi_value addon_new_watchdog(napi_env env, napi_callback_info info)
 
 static void set_call(struct watchdog *watchdog, struct watched_call *call)
 {
+    busy_watchdog = call ? watchdog : NULL;
     zn_mutex_lock(&watchdog->lock);
     watchdog->call = call;
     if (call && watchdog->is_idle) {
@@ -130,20 +137,16 @@ static void set_call(struct watchdog *watchdog, struct watched_call *call)
 
 /* Returns or throws what `run` does. Returns undefined if `run` was interrupted. Calls must not be
  * nested. */
-napi_value addon_run_watched(napi_env env, napi_callback_info info)
+static napi_value run_watched(napi_env env, napi_value value, napi_value run,
+                              struct watched_call call)
 {
-    struct js_arguments arguments = js_arguments(env, info);
     void *external = NULL;
-    if (napi_get_value_external(env, arguments.at[0], &external) != napi_ok)
+    if (napi_get_value_external(env, value, &external) != napi_ok)
         return NULL;
     struct watchdog *watchdog = external;
-    struct watched_call call = {
-        .interrupt_ms = js_to_uint32(env, arguments.at[2]),
-        .fatal_ms = js_to_uint32(env, arguments.at[3]),
-    };
     napi_value result = NULL;
     set_call(watchdog, &call);
-    napi_call_function(env, js_undefined(env), arguments.at[1], 0, NULL, &result);
+    napi_call_function(env, js_undefined(env), run, 0, NULL, &result);
     set_call(watchdog, NULL);
     if (!call.is_interrupted)
         return result;
@@ -152,4 +155,31 @@ napi_value addon_run_watched(napi_env env, napi_callback_info info)
     v8_cancel_terminate(watchdog->isolate);
     napi_get_and_clear_last_exception(env, &result);
     return NULL;
+}
+
+napi_value addon_run_watched(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    const struct watched_call call = {
+        .interrupt_ms = js_to_uint32(env, arguments.at[2]),
+        .fatal_ms = js_to_uint32(env, arguments.at[3]),
+    };
+    return run_watched(env, arguments.at[0], arguments.at[1], call);
+}
+
+napi_value watchdog_run_until(napi_env env, napi_value watchdog, napi_value run,
+                              const atomic_bool *is_cancelled)
+{
+    const struct watched_call call = {
+        .interrupt_ms = UINT64_MAX, .fatal_ms = UINT64_MAX, .is_cancelled = is_cancelled};
+    return run_watched(env, watchdog, run, call);
+}
+
+void watchdog_forget_flag(void)
+{
+    if (!busy_watchdog)
+        return;
+    zn_mutex_lock(&busy_watchdog->lock);
+    busy_watchdog->call->is_cancelled = NULL;
+    zn_mutex_unlock(&busy_watchdog->lock);
 }

@@ -25,7 +25,7 @@ export function answer(request, store, definition) {
     return exchange.checkEmpty(store, definition.name);
 }
 
-export function perform(request, store, definition, catalog, nowUs) {
+export function perform(request, store, { definition, catalog, importsOlder }, nowUs) {
     const action = request.admin;
     if (!["begin_import", "import", "finish_import"].includes(action))
         throw new Refused(MALFORMED, `there is no command ${show(action)} for operators`);
@@ -33,7 +33,7 @@ export function perform(request, store, definition, catalog, nowUs) {
     const id = required(request, "id", STRING);
     if (action === "begin_import") {
         const header = optional(request, "header", OBJECT);
-        return refusing(CONFLICT, "", () => exchange.beginImport(store, definition, id, header));
+        return refusing(CONFLICT, "", () => exchange.beginImport(store, definition, id, header, importsOlder));
     }
     if (catalog.schema.import?.id !== id)
         throw new Refused(CONFLICT, "another import has replaced this one");

@@ -3,8 +3,8 @@
 import { statSync } from "node:fs";
 import { SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
 import { MeshError, STATUS, errorOf } from "../errors.js";
-import { FORMAT, readSchema } from "./catalog.js";
 import { Definition } from "./definition.js";
+import { FORMAT, readSchema } from "./schema.js";
 import { Sandbox } from "./testing.js";
 import { World } from "./world.js";
 

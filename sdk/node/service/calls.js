@@ -62,12 +62,14 @@ export function read(host, body, options) {
 }
 
 /* `values` are all that the program has passed. A second one may be the index from map(). */
-export function bodyOf(name, [args = {}, more], key) {
+export function bodyOf({ version, since }, name, [args = {}, more], key) {
     if (typeof more === "object" && more !== null)
         throw new TypeError(
             `${name} takes one object with its arguments. Pass call options to using()`,
         );
-    const tail = key === undefined ? "" : `,"key":${JSON.stringify(key)}`;
+    let tail = key === undefined ? "" : `,"key":${JSON.stringify(key)}`;
+    if (version > 1) tail += `,"version":${version}`;
+    if (since.has(name)) tail += `,"since":${since.get(name)}`;
     return `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
 }
 
@@ -145,10 +147,10 @@ export function makeCaller(definition, host, options) {
     };
     for (const name of definition.commands.keys())
         caller[name] = async (...values) =>
-            resultOf(append(host, bodyOf(name, values, options.key), options));
+            resultOf(append(host, bodyOf(definition, name, values, options.key), options));
     for (const name of definition.queries.keys()) {
-        caller[name] = async (...values) => resultOf(read(host, bodyOf(name, values), options));
-        caller.watch[name] = (...values) => watch(host, bodyOf(name, values), options);
+        caller[name] = async (...values) => resultOf(read(host, bodyOf(definition, name, values), options));
+        caller.watch[name] = (...values) => watch(host, bodyOf(definition, name, values), options);
     }
     return caller;
 }

@@ -5,91 +5,56 @@
  * An index is a stored declaration, and its entries are computed from the stored rows. So every
  * release can build and maintain every index, including those that it does not declare itself.
  */
-import { createHash } from "node:crypto";
-import { inspect, isDeepStrictEqual } from "node:util";
+import { inspect } from "node:util";
 import { Refused } from "../errors.js";
 import { checkerOf } from "./foreign.js";
-import { KEY_BYTES_MAX, REVISION, SCHEMA, encodePart, endOf } from "./layout.js";
-import { indexPrefix, tablePrefix } from "./layout.js";
-import { BINARY } from "./store.js";
+import { KEY_BYTES_MAX, encodePart, endOf, indexPrefix, splitRow, tablePrefix } from "./layout.js";
+import { isTable, rowFieldsOf } from "./schema.js";
 import { Mismatch, at, halfPair, hasHalfPair, isPlainObject, readStored } from "./values.js";
+import { revive } from "./values.js";
 
-export const FORMAT = 1;
 const DUPLICATE = 409; // the code of a refusal by a unique index
 export const BATCH_MS = 20; // of work on an index, for which commands have to wait
 const BATCH_RECORDS_MAX = 4096;
 
-export const emptySchema = (version) => ({
-    format: FORMAT,
-    revision: "",
-    version,
-    fields: {},
-    indexes: [],
-    last_index_id: 0,
-    dropped: [],
-    members: {},
-    failure: null,
-});
+/* Not a Mismatch, which would mean that the row has no entry to delete. */
+export class ForeignOrder extends TypeError {}
 
-/* Null before the first release has announced itself. */
-export const readSchema = (store) => JSON.parse(store.get(SCHEMA) ?? "null");
+/* What each member has announced in the `info` of its release. */
+export const announcementsOf = ({ members }) =>
+    Object.values(members).map(({ info }) => JSON.parse(info || "{}"));
 
-/* The new revision is a hash of the contents, which include the previous revision. The service
- * core cannot read the schema, so it is told what concerns it. */
-export function writeSchema(store, schema) {
-    const revision = createHash("sha256").update(JSON.stringify(schema)).digest("hex").slice(0, 16);
-    store.put(SCHEMA, JSON.stringify({ ...schema, revision }));
-    store.put(REVISION, revision);
-    const periodic = Object.values(schema.members).flatMap((member) => member.periodic ?? []);
-    store.ask({ admin: "follow", held: Boolean(schema.import), periodic });
-}
-
-/* An index has no stored name, so renaming it in the service costs nothing. */
-export const identityOf = ({ table, parts, unique }) =>
-    JSON.stringify([table, parts.map((p) => [p.path, p.order, p.descending]), unique]);
-
-/* The JSON of the key, and that of the row. */
-export function splitRow(record) {
-    const end = record.indexOf("\n");
-    return [record.slice(0, end), record.slice(end + 1)];
-}
-
-/* The declared fields of the record in a type. */
-export const fieldsIn = (type = []) => type.find((branch) => branch.fields)?.fields ?? {};
-
-/* For names that the program has chosen, such as "constructor". */
-export const own = (object, name) => (Object.hasOwn(object, name) ? object[name] : undefined);
-
-export const defaultTextOf = (field) => JSON.stringify(field?.default);
-
-/* Each name of the path, with the default for rows that are older than that field. */
-function stepsOf(path, type) {
-    return path.map((name) => {
-        const field = own(fieldsIn(type), name);
-        type = field?.type;
-        return [name, readStored(defaultTextOf(field) ?? "null")];
-    });
-}
-
-/* A row that lacks a field is indexed under the field's default. So the entries would become wrong
- * if such a field got a default. Returns the part of the index for which that is so, if any. */
-export function partWithNewDefault({ table, parts }, oldFields, newFields) {
-    const stepsIn = (fields, path) => stepsOf(path, fields[table].type[0].item);
-    return parts.find(
-        ({ path }) => !isDeepStrictEqual(stepsIn(oldFields, path), stepsIn(newFields, path)),
-    );
-}
-
-class StoredIndex {
+export class StoredIndex {
     #parts;
 
-    constructor(stored, rowType) {
-        this.table = stored.table;
-        this.prefix = indexPrefix(stored.id);
-        this.isUnique = stored.unique;
-        this.isBuilt = stored.cursor === undefined;
-        this.columns = stored.parts.map(({ path }) => path.join(".") || "the row").join(", ");
-        this.#parts = stored.parts.map((part) => ({ ...part, steps: stepsOf(part.path, rowType) }));
+    /* Takes an index of the request `manifest`. */
+    constructor({ id, state, declaration }) {
+        const { table, unique, parts } = JSON.parse(declaration);
+        this.id = id;
+        this.table = table;
+        this.prefix = indexPrefix(id);
+        this.isUnique = unique;
+        this.isInUse = state === "in_use";
+        this.columns = parts.map(({ path }) => path.join(".") || "the row").join(", ");
+        this.#parts = parts.map((part) => ({
+            ...part,
+            steps: part.path.map((name, i) => [name, revive(part.defaults[i])]),
+        }));
+    }
+
+    /* Runs a change of the entries, and returns its result. Only an index that is in use may fail a
+     * command. Any other index belongs to a release that has not started, and fails instead. */
+    maintain(store, rowName, change) {
+        if (this.isInUse) return change();
+        try {
+            return at(rowName, change);
+        } catch (error) {
+            if (![Mismatch, Refused, ForeignOrder].some((type) => error instanceof type))
+                throw error;
+            const text = Buffer.from(error.message).toString(); // without half of a pair
+            store.ask({ admin: "fail_index", id: this.id, error: text });
+            return undefined;
+        }
     }
 
     /* `row` has its stored names. */
@@ -107,11 +72,10 @@ class StoredIndex {
     /* The key of an entry is this, followed by the key of the row. */
     keyOf(values) {
         const encode = ({ order, descending }, i) => {
-            // Not a Mismatch, which would mean that the row has no entry to delete.
             if (order && typeof values[i] === "string")
-                throw new TypeError(
+                throw new ForeignOrder(
                     `the index on ${this.columns} of ${this.table} has a ${order}, which only ` +
-                        "Python can sort. First deploy a release in Python without that index",
+                        "Python can sort. The index is dropped when no member declares it",
                 );
             return encodePart(values[i], descending);
         };
@@ -152,18 +116,18 @@ class StoredIndex {
         if (this.mustBeUnique(values)) this.checkUnique(store, entry, values);
     }
 
-    /* Indexes the next rows from `cursor` on. Returns the new cursor, or undefined at the end.
+    /* Indexes the next rows from `cursor` on. Returns the new cursor, or "" at the end.
      * Commands maintain the index meanwhile, so a row behind the cursor is never missed. */
     build(store, cursor) {
         const prefix = tablePrefix(this.table);
-        const low = prefix + Buffer.from(cursor, "hex").toString("latin1");
+        const low = prefix + cursor;
         for (const [key, record] of timed(store.scan(low, endOf(prefix)))) {
             const rowKey = key.slice(prefix.length);
-            if (record === undefined) return Buffer.from(rowKey, "latin1").toString("hex");
+            if (record === undefined) return rowKey;
             const [keyText, row] = splitRow(record);
             at(`${this.table}[${keyText}]`, () => this.add(store, rowKey, readStored(row)));
         }
-        return undefined;
+        return "";
     }
 }
 
@@ -180,35 +144,21 @@ function* timed(records) {
     }
 }
 
-/* Deletes one batch of the entries of a dropped index. Returns whether none are left. */
-export function deleteEntries(store, id) {
-    const prefix = indexPrefix(id);
-    for (const [key, record] of timed(store.scan(prefix, endOf(prefix), BINARY))) {
-        store.delete(key);
-        if (record === undefined) return false;
-    }
-    return true;
-}
-
 export class Catalog {
-    indexes = new Map(); // by identityOf()
+    indexes = new Map(); // by their declarations
     indexesOf = new Map(); // by the stored name of the table
-    defaults; // a Map of JSON, by the stored name of an ordinary field
-    rowDefaults = new Map(); // for each table, such a Map of the declared fields of its rows
+    rowFields = new Map(); // for each table, the names that any release has declared for its rows
     #checkers; // by stored name: see checkerOf()
 
-    constructor(schema) {
+    constructor(schema, manifest = { indexes: [], members: {} }) {
         this.schema = schema;
-        this.version = schema.version;
-        const textsOf = (fields) => Object.entries(fields).map(([n, f]) => [n, defaultTextOf(f)]);
-        this.defaults = new Map(textsOf(schema.fields));
+        this.announcements = announcementsOf(manifest);
         this.#checkers = new Map(Object.entries(schema.fields).map(([n, f]) => [n, checkerOf(f)]));
-        for (const [name, { type }] of Object.entries(schema.fields))
-            if (type[0].kind === "table")
-                this.rowDefaults.set(name, new Map(textsOf(fieldsIn(type[0].item))));
-        for (const stored of schema.indexes.filter(({ error }) => error === undefined)) {
-            const index = new StoredIndex(stored, schema.fields[stored.table].type[0].item);
-            this.indexes.set(identityOf(stored), index);
+        for (const [name, field] of Object.entries(schema.fields))
+            if (isTable(field)) this.rowFields.set(name, Object.keys(rowFieldsOf(field)));
+        for (const stored of manifest.indexes.filter(({ state }) => state !== "failed")) {
+            const index = new StoredIndex(stored);
+            this.indexes.set(stored.declaration, index);
             this.indexesOf.set(index.table, [...(this.indexesOf.get(index.table) ?? []), index]);
         }
     }

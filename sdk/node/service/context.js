@@ -7,9 +7,8 @@ let current; // the running Call, and its stamp
 class Context {
     #stamp; // undefined in a query
 
-    constructor(stamp, version) {
+    constructor(stamp) {
         this.#stamp = stamp;
-        this.version = version;
     }
 
     get #ofCommand() {
@@ -59,7 +58,10 @@ function running(caller) {
 
 export function context() {
     const { call, stamp } = running("context");
-    return new Context(stamp, call.catalog.version);
+    if (!call.isMigration) return new Context(stamp);
+    throw new Error(
+        "a migration has no context(), because its result must not depend on when it runs",
+    );
 }
 
 /* Returns { call, stamp }. `caller` is the name of the public function that needs them. */

@@ -34,6 +34,16 @@ export function runCall(ms, limitMs, run) {
     return result;
 }
 
+/* For a callback of the rollout. Returns what `run` does, or undefined if `run` was interrupted
+ * because the core has cancelled the job to which `store` belongs. */
+export function runUntilCancelled(store, run) {
+    if (hasDebugger() || !store.isOfReplica) return run();
+    watchdog ??= addon.newWatchdog();
+    const result = store.runUntilCancelled(watchdog, run);
+    if (result === undefined) [process.stdout, process.stderr].forEach(finishWrite);
+    return result;
+}
+
 /* A loop that prints is usually interrupted inside of a write. The stream would wait for the end of
  * that write for ever, and print nothing more. No public method ends a write. */
 function finishWrite({ _writableState: state }) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* table() and index(), and the types that a service makes of them. */
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
-import { identityOf } from "./catalog.js";
 import { tablePrefix } from "./layout.js";
+import { defaultTextOf, own, rowFieldsOf } from "./schema.js";
 import { at, halfPair, hasHalfPair, isSchema, stepOf, writeStored } from "./values.js";
 
 /* Node.js has no types at run time. */
@@ -52,8 +52,9 @@ export function describeField(name, value) {
 export class TableType {
     /* From each name in the program to its stored name, and back. */
     renames = new Map();
-    /* The stored names of the fields that have `defaults`. */
-    declared = new Set();
+    /* The JSON of each of the `defaults`, or undefined, by the stored name of its field. */
+    declared;
+    #fields;
 
     constructor(name, storedName, { schema, defaults = {}, storedAs = {} } = {}) {
         Object.assign(this, { name, storedName, schema, prefix: tablePrefix(storedName) });
@@ -62,27 +63,34 @@ export class TableType {
                 throw new TypeError(`\`storedAs\` of ${name} uses a name twice`);
             this.renames.set(field, stored).set(stored, field);
         }
-        const fields = Object.entries(defaults).map(([field, value]) => {
+        this.#fields = Object.entries(defaults).map(([field, value]) => {
             const stored = this.renames.get(field) ?? field;
-            this.declared.add(stored);
             if (value === undefined) return [stored, { type: [UNKNOWN], optional: true }];
             return [stored, describeField(`${name}'s default${stepOf(field)}`, value)];
         });
-        const item = [{ ...UNKNOWN, fields: Object.fromEntries(fields) }];
-        this.described = { type: [{ kind: "table", key: [UNKNOWN], item }], optional: true };
+        this.declared = new Map(this.#fields.map(([n, field]) => [n, defaultTextOf(field)]));
+        this.described = this.describedWith([]);
+    }
+
+    /* The table's part of the stored schema, with further [name, field] of its rows. */
+    describedWith(more) {
+        const item = [{ ...UNKNOWN, fields: Object.fromEntries([...this.#fields, ...more]) }];
+        return { type: [{ kind: "table", key: [UNKNOWN], item }], optional: true };
     }
 }
 
 export class IndexType {
     constructor(name, table, { fields, unique = false }) {
-        Object.assign(this, { name, table });
+        Object.assign(this, { name, table, isUnique: unique });
         /* With the names in the program. `parts` has the stored names. */
         this.paths = fields.map((field) => field.replace(/^-/, "").split("."));
         this.parts = this.paths.map(([first, ...rest], i) => {
             const path = [table.renames.get(first) ?? first, ...rest];
-            return { path, order: "", descending: fields[i].startsWith("-") };
+            const fallback = own(rowFieldsOf(table.described), path[0])?.default ?? null;
+            const defaults = [fallback, ...rest.map(() => null)];
+            return { path, defaults, order: "", descending: fields[i].startsWith("-") };
         });
-        this.declaration = { table: table.storedName, parts: this.parts, unique };
-        this.identity = identityOf(this.declaration);
+        /* The stored declaration. It has no name, so renaming an index costs nothing. */
+        this.identity = JSON.stringify({ table: table.storedName, unique, parts: this.parts });
     }
 }

@@ -3,7 +3,9 @@
 import { types } from "node:util";
 import { isKey } from "../arguments.js";
 import { runningCommand } from "./context.js";
-import { Mismatch, hasHalfPair, show, writeArguments } from "./values.js";
+import { NotYet } from "./rows.js";
+import { Mismatch, findRoundedInteger, hasHalfPair, show, textOf } from "./values.js";
+import { writeArguments } from "./values.js";
 
 const TIMESTAMP_MS_MIN = 1.5e12; // as a delay, this would be 47 years
 const BODY_BYTES_MAX = 256 << 10; // ZN_WORK_BODY_MAX
@@ -35,15 +37,29 @@ export function checkDue(kind, name, dueUs) {
         throw new Mismatch("must be due before the year 2255").at(`the ${kind} ${name}`);
 }
 
-/* Checks the arguments now, because later there is no caller who could be told. */
-function bodyOf(definition, kind, name, args) {
+/* The arguments in the stored `body` of a timer or a task. The release that has stored them has
+ * accepted them. So if this release does not, it throws NotYet, and the item waits for that one. */
+export function storedArguments(definition, body) {
+    try {
+        const { call: name, args } = JSON.parse(body);
+        const rounded = findRoundedInteger(body);
+        if (rounded) throw new Mismatch(`would get a rounded value for ${rounded}`).at(name);
+        return definition.checkArguments(name, args);
+    } catch (error) {
+        throw new NotYet(textOf(error));
+    }
+}
+
+/* Checks the arguments now, because later there is no caller who could be told. Those of a migration
+ * are checked after the last migration, which may still convert them. */
+function bodyOf({ definition, isMigration }, kind, name, args) {
     const noun = kind === "task" ? "task" : "command";
     if (kind === "timer" && definition.tasks.has(name))
         throw new TypeError(`${name} is a task. ${LATER}`);
     if (typeof name !== "string" || !definition.canRun(kind, name))
         throw new TypeError(`${show(name)} is not the name of a ${noun} of ${definition.name}`);
     const text = writeArguments(args);
-    definition.checkArguments(name, JSON.parse(text));
+    if (!isMigration) definition.checkArguments(name, JSON.parse(text));
     const body = `{"call":"${name}","args":${text}}`;
     checkBody(kind, name, body);
     return body;
@@ -62,7 +78,7 @@ export function setTimer(key, when, command, args = {}) {
             `${when} looks like a timestamp, but a number is a delay in milliseconds. Pass a Date`,
         );
     if (key !== null) checkKey(key);
-    const body = bodyOf(call.definition, "timer", command, args);
+    const body = bodyOf(call, "timer", command, args);
     const us = Math.max(0, Math.ceil(1000 * ms));
     checkDue("timer", command, isDate ? us : stamp.timeUs + us);
     call.store.setTimer(key, command, body, isDate ? 0 : us, isDate ? Math.max(1, us) : 0);
@@ -76,6 +92,6 @@ export function cancelTimer(key) {
 
 export function enqueue(task, args = {}, ...options) {
     if (options.length > 0) throw new TypeError(`enqueue() takes no options. ${LATER}`);
-    const { store, definition } = runningCommand("enqueue").call;
-    return store.enqueue(task, bodyOf(definition, "task", task, args));
+    const { call } = runningCommand("enqueue");
+    return call.store.enqueue(task, bodyOf(call, "task", task, args));
 }

@@ -26,9 +26,10 @@ const OPTIONS = [
     "tasks",
     "args",
     "migrations",
+    "since",
     "storedAs",
 ];
-const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to removed fields and the members
+const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to the fields of other releases
 const INTERVAL_MS_MIN = 10;
 const INTERVAL_MS_MAX = 3660 * 86400000;
 const FUNCTIONS_MAX = 1024; // ZMQNET_FUNCTIONS_MAX
@@ -48,8 +49,8 @@ const RESERVED = [
 
 const isName = (name) => /^[A-Za-z_]\w{0,254}$/.test(name) && name !== "__proto__";
 
-function checkName(name, noun) {
-    if (!isName(name))
+export function checkName(name, noun) {
+    if (typeof name !== "string" || !isName(name))
         throw new TypeError(
             `"${name}" is not a valid name for a ${noun}. Use letters, digits and "_"`,
         );
@@ -136,7 +137,7 @@ function periodicOf(given = {}, definition) {
 }
 
 /* For the service core, as addon/core.c reads them. */
-function declare({ commands, queries, tasks, periodic }, internal = []) {
+function declare({ commands, queries, tasks, periodic, since }, internal = []) {
     for (const name of internal)
         if (!commands.has(name))
             throw new TypeError(`\`internal\` has ${name}, but there is no such command`);
@@ -155,7 +156,7 @@ function declare({ commands, queries, tasks, periodic }, internal = []) {
             `the service has ${functions.length} commands, queries and tasks, but the limit is ` +
                 `${FUNCTIONS_MAX}. Split it into several services`,
         );
-    return functions.map(ownOptions);
+    return functions.map((one) => ownOptions({ ...one, since: since.get(one.name) }));
 }
 
 function migrationsOf(given) {
@@ -170,6 +171,22 @@ function migrationsOf(given) {
     const gap = entries.find(([to], i) => i + 1 < entries.length && entries[i + 1][0] !== to + 1);
     if (gap) throw new TypeError(`the service lacks migration ${gap[0] + 1}`);
     return new Map(entries);
+}
+
+function sinceOf(given = {}, names, version) {
+    for (const [name, since] of Object.entries(given)) {
+        if (!names.includes(name))
+            throw new TypeError(
+                `\`since\` has ${name}, but there is no such command, query or task`,
+            );
+        if (!Number.isInteger(since) || since < 2 || since > version)
+            throw new TypeError(
+                `since.${name} must be the number of the migration with which the meaning of ` +
+                    `${name} has changed, but it is ${show(since)}, and the service has version ` +
+                    `${version}. Add that migration, even if it has nothing to convert`,
+            );
+    }
+    return new Map(Object.entries(given));
 }
 
 function schemasOf(given = {}, names) {
@@ -265,10 +282,12 @@ export class Definition {
     tasks;
     periodic;
     argumentSchemas;
+    since;
     migrations;
     /* All commands, queries and tasks, by their number in the service core. */
     functions;
-    /* For the election: { hash, loadedNs }, by the monotonic clock that all processes share. */
+    /* { hash, loadedNs }. The hash identifies the release. The time is for the election, by
+     * the monotonic clock that all processes share. */
     code;
 
     constructor(options, source) {
@@ -281,13 +300,15 @@ export class Definition {
         this.tasks = tasksOf(options.tasks, methods);
         this.argumentSchemas = schemasOf(args, [...methods, ...this.tasks.keys()]);
         this.periodic = periodicOf(options.periodic, this);
-        this.functions = declare(this, options.internal);
         this.migrations = migrationsOf(migrations);
         this.version = Math.max(1, ...this.migrations.keys());
+        this.since = sinceOf(options.since, [...methods, ...this.tasks.keys()], this.version);
+        this.functions = declare(this, options.internal);
 
         const functions = [state, ...this.commands, ...this.queries, ...this.migrations];
         for (const [name, task] of this.tasks) functions.push(name, Object.values(task));
-        functions.push(JSON.stringify([[...this.periodic], options.internal]));
+        functions.push(JSON.stringify([[...this.periodic], options.internal, [...this.since]]));
+        functions.push(Array.from(this.indexes.values(), (index) => index.identity));
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
             hash: hash.update(JSON.stringify(this.described)).digest("hex"),

@@ -17,7 +17,7 @@
  *     log/           the data directory of the log
  *     workers.lock   the locks
  *     claim.json     rule 2: the latest code, and the replica and services that it has opened
- *     replica.json   the code of the replica when it was last ready, and copies of the schemas
+ *     replica.json   the code of the replica when it was last ready, and the schemas that it ran on
  *     peers.json     without a peers file of the program: that of the one replica, beside keys/
  */
 import cluster from "node:cluster";
@@ -28,7 +28,7 @@ import { isDeepStrictEqual } from "node:util";
 import { isMainThread } from "node:worker_threads";
 import { addon } from "../addon.cjs";
 import { STATUS, errorOf } from "../errors.js";
-import { own } from "./catalog.js";
+import { own } from "./schema.js";
 
 const RESPAWN_MS = 3000; // rule 3: a server replaces a worker sooner
 const SETTLE_MS = 300; // rule 2: the time for other remaining processes to outbid a new claim
@@ -71,7 +71,7 @@ export class Election {
     #own = byteOfProcess(process.pid);
     #parent = byteOfProcess(process.ppid);
     #workerSeenAt = -Infinity;
-    #announced; // the revisions in replica.json, while we hold READY
+    #announced; // the schemas in replica.json, while we hold READY
 
     constructor(directory, code) {
         this.#directory = directory;
@@ -190,13 +190,13 @@ export class Election {
         return this.#hasWon;
     }
 
-    /* The replica in this process is ready. `schemas` are by the name of the service. */
+    /* The replica in this process is ready. `schemas` are those of the services that it executes, by
+     * their names. */
     announce(schemas) {
-        const revisions = Object.values(schemas)
-            .map((schema) => schema.revision)
-            .join();
-        if (revisions === this.#announced) return;
-        this.#announced = revisions;
+        const all = Object.values(schemas);
+        const isKnown = (schema, i) => schema === this.#announced[i];
+        if (all.length === this.#announced?.length && all.every(isKnown)) return;
+        this.#announced = all;
         const { hash, loadedNs } = this.#code;
         this.#write("replica.json", { hash, loaded_ns: loadedNs, schemas });
         addon.setLock(this.#fd, READY, "exclusive");
@@ -218,10 +218,21 @@ export class Election {
         return runsAnyCode || this.#read("replica.json")?.hash === this.#code.hash;
     }
 
-    /* The stored schema when the replica was last ready, unless its log has been removed. */
-    lastSchema(service) {
-        const hasLog = servicesIn(this.#directory).includes(service);
-        return hasLog ? own(this.#read("replica.json")?.schemas ?? {}, service) : undefined;
+    /* The schemas on which other code was running when the replica was last ready here, if a worker
+     * with that code is left. That worker can take the replica back. */
+    #schemasOfPredecessor() {
+        const { hash, schemas = {} } = this.#read("replica.json") ?? {};
+        return hash && hash !== this.#code.hash && addon.isLocked(this.#fd, byteOf(hash))
+            ? schemas
+            : {};
+    }
+
+    get hasPredecessor() {
+        return Object.keys(this.#schemasOfPredecessor()).length > 0;
+    }
+
+    schemaOfPredecessor(service) {
+        return own(this.#schemasOfPredecessor(), service);
     }
 
     /* ---- a replica without a peers file ---- */

@@ -9,14 +9,13 @@
 import { randomUUID } from "node:crypto";
 import { isKey } from "../arguments.js";
 import { MeshError, Refused } from "../errors.js";
-import { BATCH_MS, Catalog, FORMAT, identityOf, own, readSchema } from "./catalog.js";
-import { splitRow, writeSchema } from "./catalog.js";
+import { BATCH_MS, Catalog } from "./catalog.js";
 import { checkBody, checkDue } from "./deferred.js";
-import { checkNextMigration, merge } from "./deploy.js";
-import { checkKeys } from "./foreign.js";
+import { checkConstants, checkKeys } from "./foreign.js";
 import * as layout from "./layout.js";
-import { bytesOf, fromBytes, rangeOf, tablePrefix } from "./layout.js";
+import { bytesOf, fromBytes, rangeOf, splitRow, tablePrefix } from "./layout.js";
 import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
+import { FORMAT, checkFormat, merge, misfit, own, readSchema, textOfSchema } from "./schema.js";
 import { Mismatch, at, findRoundedInteger, isPlainObject, isUnicode } from "./values.js";
 import { parseInstant, rawMember, readForeign, show, validateStrictly } from "./values.js";
 import { halfPair, writeArguments, writeInstant, writeStored } from "./values.js";
@@ -57,7 +56,7 @@ const MEMBERS = {
     ],
     periodic: [{ call: STRING, due: STRING }, OF_WORK],
     task: [{ call: STRING }, { ...OF_WORK, id: STRING, due: STRING }],
-    idempotency_key: [{ key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING }],
+    idempotency_key: [{ key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING }, { version: INTEGER }],
     end: [{}],
 };
 
@@ -86,9 +85,9 @@ export function* linesOfWorld(world) {
         }
     }
     for (const item of world.items()) yield lineOf(item);
-    for (const { key, time_us: timeUs, code, hashes, reply } of world.keys()) {
+    for (const { key, time_us: timeUs, code, hashes, reply, version } of world.keys()) {
         const time = writeInstant(timeUs);
-        yield JSON.stringify({ type: "idempotency_key", key, time, code, hashes, reply });
+        yield JSON.stringify({ type: "idempotency_key", key, time, code, hashes, reply, version });
     }
     yield END;
 }
@@ -161,7 +160,7 @@ function checkLine(line) {
 /* Periodic commands do not count as data, and neither does an unfinished import. */
 export function checkEmpty(store, name) {
     const { items, periodic, keys } = store.ask({ admin: "count" });
-    if (countRecords(store) + items + keys > periodic && !readSchema(store).import)
+    if (countRecords(store) + items + keys > periodic && !readSchema(store)?.import)
         throw new Refused(
             CONFLICT,
             `${name} already has data, and an import needs an empty service. Nothing was ` +
@@ -170,24 +169,39 @@ export function checkEmpty(store, name) {
         );
 }
 
+/* While the schema has the member `import`, no timer or task runs. */
+function writeSchema(store, schema) {
+    store.ask({ admin: "set_schema", version: schema.version, schema: textOfSchema(schema) });
+    store.ask({ admin: "hold", held: Boolean(schema.import) });
+}
+
+function checkVersion({ name, version: own }, version, importsOlder) {
+    if (version === own || (importsOlder && version >= 1 && version < own)) return;
+    const remedy =
+        version > own
+            ? `Import it with a release that has migration ${version}`
+            : "Import it with the module of the running release, which migrates it";
+    throw misfit(`the file has version ${version}, but ${name} has version ${own}. ${remedy}`);
+}
+
 /* Returns false if it must be called again, to delete more of what an interrupted import has left
  * behind. `header` is the line of the type schema, if the file has one. */
-export function beginImport(store, definition, id, header) {
+export function beginImport(store, definition, id, header, importsOlder) {
     checkEmpty(store, definition.name);
     if (header && checkLine(header) !== "schema")
         throw new Mismatch("must be a line of the type schema").at('"header"');
     const { format = FORMAT, version = definition.version, fields = {} } = header ?? {};
-    const schema = { ...readSchema(store), format, version, fields, failure: null };
+    const schema = { format, version, fields };
+    checkFormat(definition.name, schema);
+    checkVersion(definition, version, importsOlder);
     try {
-        schema.fields = merge(definition, schema);
-        const declared = Array.from(definition.indexes.values(), (index) => index.identity);
-        schema.indexes = schema.indexes.filter((index) => declared.includes(identityOf(index)));
+        if (version === definition.version) schema.fields = merge(definition, schema);
+        else checkConstants(fields);
         new Catalog(schema);
     } catch (error) {
         if (error instanceof MeshError) throw error;
         throw new Mismatch("do not match the export format").at('the "fields" of the schema');
     }
-    checkNextMigration(definition, schema);
     writeSchema(store, { ...schema, import: { id, is_export: Boolean(header) } });
 
     const end = performance.now() + BATCH_MS;
@@ -270,7 +284,7 @@ export class Loader {
 
     #loadRow({ table, key: keyJson, value }) {
         this.#checkName(table, true);
-        if (!this.#tables.has(table)) checkKeys(this.#catalog.schema.fields[table], table);
+        checkKeys(this.#catalog.schema.fields[table], table);
         const key = at(`a key of ${table}`, () => readForeign(keyJson));
         const rowKey = encodeKey(key, table);
         const keyText = at(`a key of ${table}`, () => this.#textOf(table, key));
@@ -281,7 +295,7 @@ export class Loader {
             fillDefaults(row, rows?.checkStored(writeStored(row), validateStrictly));
             this.#add(tablePrefix(table) + rowKey, `${keyText}\n${this.#textOf(table, row)}`);
             for (const index of this.#catalog.indexesOf.get(table) ?? [])
-                index.add(this.#store, rowKey, row);
+                index.maintain(this.#store, "", () => index.add(this.#store, rowKey, row));
         });
     }
 
@@ -329,11 +343,11 @@ export class Loader {
     }
 
     #loadOutcome(line) {
-        const { code, hashes, reply } = line;
+        const { code, hashes, reply, version } = line;
         const [key, timeUs] = [parseKey(line), Math.max(parseTime(line, "time"), 0)];
         at(`the idempotency key ${show(key)}`, () => {
             if (!isUnicode(reply)) throw halfPair();
-            this.#put({ admin: "put_key", key, time_us: timeUs, code, hashes, reply });
+            this.#put({ admin: "put_key", key, time_us: timeUs, code, hashes, reply, version });
         });
     }
 }

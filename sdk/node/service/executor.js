@@ -4,21 +4,21 @@
  * method returns { code, reply }, where the code of a result is 0. The service core stands between
  * the log and this file. It stores the outcomes of idempotency keys, and fires the timers.
  */
-import { randomBytes, timingSafeEqual } from "node:crypto";
-import { inspect, types } from "node:util";
+import { types } from "node:util";
 import { AUTHORITIES, isKey, ownOptions } from "../arguments.js";
 import { CODE_FAILED, MeshError, Refused, STATUS } from "../errors.js";
 import { CANNOT_APPLY } from "../log.js";
 import * as admin from "./admin.js";
-import { Catalog, readSchema } from "./catalog.js";
+import { Catalog } from "./catalog.js";
 import { abandonContext, withContext } from "./context.js";
 import { BLOCKING_MS_MAX, Quarantine, TimeoutError, runCall, runWithin } from "./deadline.js";
-import { IMPORTING, isSame, merge, perform } from "./deploy.js";
+import { storedArguments } from "./deferred.js";
 import { REVISION, SCHEMA, VALUE_BYTES_MAX } from "./layout.js";
 import { NotYet } from "./rows.js";
+import { IMPORTING, isSame, merge, readSchema } from "./schema.js";
 import { Call } from "./state.js";
 import { WriteFailed } from "./store.js";
-import { Mismatch, UnknownField, findRoundedInteger, isPlainObject } from "./values.js";
+import { Mismatch, UnknownField, isA, isPlainObject, rawMember, textOf } from "./values.js";
 import { findInexactInteger, halfPair, isUnicode, writeArguments, writeResult } from "./values.js";
 import { canonicalJson } from "./values.js";
 
@@ -28,7 +28,7 @@ export const NOT_YET = 501; // the caller tries again
 export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
 
 export const SCHEMA_QUERY = '{"schema":null}';
-const QUERY_MEMBERS = ["call", "args", "optional"];
+const QUERY_MEMBERS = ["call", "args", "optional", "version", "since"];
 const COMMAND_MEMBERS = [...QUERY_MEMBERS, "key"];
 const FORM = {
     code: MALFORMED,
@@ -57,17 +57,18 @@ function parse(body) {
     }
 }
 
+const isVersion = (value = 0) => Number.isInteger(value) && 0 <= value && value < 2 ** 32;
+
 const isCall = (message, members) =>
     isPlainObject(message) &&
     typeof message.call === "string" &&
     (message.args === undefined || isPlainObject(message.args)) &&
     (message.optional === undefined || Array.isArray(message.optional)) &&
+    isVersion(message.version) &&
+    isVersion(message.since) &&
     Object.keys(message).every((name) => members.includes(name));
 
 const success = (json) => ({ code: 0, reply: JSON.stringify(json ?? null) });
-
-/* Anything can be thrown, and `instanceof` itself throws for a revoked proxy. */
-export const isA = (error, type) => !types.isProxy(error) && error instanceof type;
 
 /* Undefined if the error is a failure. That includes a Refused with a code that is reserved. */
 function refusalOf(error) {
@@ -76,29 +77,14 @@ function refusalOf(error) {
     return { code: error.code, reply: String(error.text) };
 }
 
-export function textOf(error) {
-    try {
-        if (isA(error, Mismatch)) return error.message;
-        if (!types.isNativeError(error)) return inspect(error);
-        // fetch() says only "fetch failed", and has the error of the network as its cause.
-        const code = typeof error.cause?.code === "string" ? ` (${error.cause.code})` : "";
-        return `${error.name}: ${error.message}${code}`;
-    } catch {
-        return "it has thrown something that cannot be printed";
-    }
-}
-
-/* The arguments in the stored `body` of a timer or a task. The release that has stored them has
- * accepted them. So if this release does not, it throws NotYet, and the item waits for that one. */
-export function storedArguments(definition, body) {
-    try {
-        const { call: name, args } = JSON.parse(body);
-        const rounded = findRoundedInteger(body);
-        if (rounded) throw new Mismatch(`would get a rounded value for ${rounded}`).at(name);
-        return definition.checkArguments(name, args);
-    } catch (error) {
-        throw new NotYet(textOf(error));
-    }
+/* The reply to SCHEMA_QUERY. The fields keep their text, which may have large integers. */
+function describeSchema(store) {
+    const text = store.get(SCHEMA);
+    if (text === undefined) return "null";
+    const { format, version, import: unfinished } = JSON.parse(text);
+    const { indexes, members } = store.ask({ admin: "manifest" });
+    const rest = JSON.stringify({ import: unfinished, indexes, members }).slice(1);
+    return `{"format":${format},"version":${version},"fields":${rawMember(text, "fields")},${rest}`;
 }
 
 /* Runs one call at a time. onFailure(name, error) gets each unexpected exception. Without
@@ -108,14 +94,14 @@ export class Executor {
     revision;
     /* Gets a sentence when an import begins, and when it finishes. */
     onImport = () => {};
+    /* Only a sandbox takes an older export, because it can migrate it before any call runs. */
+    importsOlder = false;
     quarantine; // undefined without a `runTimeout`
     #onFailure;
     #runTimeout;
     #call; // while its method runs
-    /* Only this process can have its leader run a step. No client knows the secret. */
-    #secret = randomBytes(16).toString("hex");
     #catalog;
-    #whyNotYet;
+    #whyNotYet; // undefined if the stored schema has all the fields of this release
     #warnedBytes = new Map();
 
     constructor(definition, onFailure, runTimeout = undefined) {
@@ -124,10 +110,6 @@ export class Executor {
         this.#runTimeout = runTimeout;
         this.quarantine = runTimeout && new Quarantine(runTimeout);
         this.#whyNotYet = `${definition.name} is starting`;
-    }
-
-    entryOf(step) {
-        return JSON.stringify({ ...step, secret: this.#secret });
     }
 
     /* The `stamp` has the body as a Buffer or a string, its authority, and the timeUs, term and
@@ -140,27 +122,17 @@ export class Executor {
             return admin.isRequest(message)
                 ? this.#attempt("the request", true, () => this.#administer(message, store, stamp))
                 : REQUEST_FORM;
-        if (isCall(message, COMMAND_MEMBERS))
-            return this.#limited(message.call, body, stamp, () =>
-                this.#command(message, rounded, store, stamp),
-            );
-        const [given, secret] = [
-            Buffer.from(typeof message?.secret === "string" ? message.secret : ""),
-            Buffer.from(this.#secret),
-        ];
-        if (given.length !== secret.length || !timingSafeEqual(given, secret)) return FORM;
-        const title =
-            message.step === "migrate"
-                ? `migration ${readSchema(store).version + 1}`
-                : `the step ${message.step}`;
-        return this.#attempt(title, true, () => this.#step(message, store, stamp));
+        if (!isCall(message, COMMAND_MEMBERS)) return FORM;
+        return this.#limited(message.call, body, stamp, () =>
+            this.#command(message, rounded, store, stamp),
+        );
     }
 
     /* Returns CANNOT_APPLY for a query that another replica can answer. */
     query({ body, authority }, store) {
         const [message, rounded] = parse(body);
         if (message?.schema === null && Object.keys(message).length === 1)
-            return { code: 0, reply: store.get(SCHEMA) ?? "null" };
+            return { code: 0, reply: describeSchema(store) };
         if (authority === AUTHORITIES.operator) {
             const answer = () => success(admin.answer(message, store, this.definition));
             if (!admin.isRequest(message)) return REQUEST_FORM;
@@ -169,10 +141,10 @@ export class Executor {
         if (!isCall(message, QUERY_MEMBERS)) return FORM;
         return this.#limited(message.call, body, undefined, () => {
             const { call: name } = message;
-            if (this.definition.queries.has(name)) store.enter(name);
+            if (this.definition.queries.has(name)) this.#enter(message, store);
             const catalog = this.#currentCatalog(store);
             const isElsewhere = () =>
-                Object.values(catalog.schema.members).some((m) => m.queries.includes(name));
+                catalog.announcements.some(({ queries }) => queries?.includes(name));
             if (!this.definition.queries.has(name) && isElsewhere())
                 throw new NotYet(`another replica has the query ${name}`);
             const query = this.#prepare(message, rounded, this.definition.queries);
@@ -245,14 +217,30 @@ export class Executor {
 
     /* ---- calls ---- */
 
-    #command(message, rounded, store, stamp) {
-        const { call: name, args = {}, key } = ownOptions(message);
-        const refusal = this.definition.commands.has(name) && store.enter(name);
-        if (refusal)
+    #enter(message, store) {
+        const { call: name, version = 0, since = 0 } = ownOptions(message);
+        const code = store.enter(name, version, since);
+        if (code === 0) return;
+        if (code !== NOT_YET)
             throw new Refused(
-                refusal,
+                code,
                 `${name} is internal, so only the timers and tasks of the service can call it`,
             );
+        const { version: ownVersion, since: changes } = this.definition;
+        const changed = changes.get(name) ?? 0;
+        throw new Refused(
+            code,
+            changed > version
+                ? `the meaning of ${name} has changed in version ${changed}, but the call has ` +
+                      `version ${version || 1}. Upgrade the caller`
+                : `the caller means ${name} as it is since version ${since}, but the data has ` +
+                      `version ${ownVersion}. Try again when the service has been upgraded`,
+        );
+    }
+
+    #command(message, rounded, store, stamp) {
+        const { call: name, args = {}, key } = ownOptions(message);
+        if (this.definition.commands.has(name)) this.#enter(message, store);
         if (key !== undefined && !isKey(key))
             throw new Refused(
                 MALFORMED,
@@ -344,7 +332,11 @@ export class Executor {
 
     #administer(request, store, stamp) {
         const catalog = this.#storedCatalog(store);
-        const result = admin.perform(request, store, this.definition, catalog, stamp.timeUs);
+        const { definition, importsOlder } = this;
+        if (!catalog || catalog.schema.version > definition.version)
+            throw new NotYet(this.#whyNotYet);
+        const target = { definition, catalog, importsOlder };
+        const result = admin.perform(request, store, target, stamp.timeUs);
         if (request.admin === "begin_import" && result)
             this.onImport("an operator has begun an import. No calls run until it has finished");
         if (request.admin === "finish_import") this.onImport("an operator has finished an import");
@@ -375,56 +367,32 @@ export class Executor {
 
     /* ---- the stored schema ---- */
 
-    /* Throws NotYet unless the program's code may run on this state. */
+    /* Throws NotYet unless the program's code may run on this state. The core has already checked
+     * the version and the indexes. */
     #currentCatalog(store) {
         const catalog = this.#storedCatalog(store);
-        if (catalog.schema.import) throw new NotYet(IMPORTING);
+        if (catalog?.schema.import) throw new NotYet(IMPORTING);
+        if (this.#whyNotYet) throw new NotYet(this.#whyNotYet);
         return catalog;
     }
 
-    /* Throws NotYet unless the stored schema has all the fields of this release. */
+    /* Undefined if no schema is stored. */
     #storedCatalog(store) {
         const revision = store.get(REVISION);
-        if (revision !== this.revision) {
-            this.#catalog = this.revision = undefined; // in case the call is interrupted
-            this.#whyNotYet = `this release of ${this.definition.name} is starting`;
-            const schema = readSchema(store);
-            try {
-                if (schema && isSame(schema.fields, merge(this.definition, schema)))
-                    this.#catalog = new Catalog(schema);
-            } catch (error) {
-                if (!(error instanceof MeshError)) throw error;
-                this.#whyNotYet = error.message;
-            }
-            this.revision = revision;
-        }
-        if (!this.#catalog) throw new NotYet(this.#whyNotYet);
-        return this.#catalog;
-    }
-
-    #step(step, store, stamp) {
-        const migrate = (version) => {
-            const call = new Call(this.definition, store, this.#currentCatalog(store), true);
-            const migration = this.definition.migrations.get(version);
-            if (!migration) throw new NotYet("the leader's release does not have the migration");
-            call.isMigration = true;
-            const run = (state) => {
-                const result = migration.call(state);
-                return types.isPromise(result) ? result : undefined;
-            };
-            this.#run(run, call, stamp);
-        };
+        if (revision === this.revision) return this.#catalog;
+        this.#catalog = this.revision = undefined; // in case the call is interrupted
+        this.#whyNotYet = `this release of ${this.definition.name} is starting`;
+        const schema = readSchema(store);
+        if (schema) this.#catalog = new Catalog(schema, store.ask({ admin: "manifest" }));
         try {
-            perform(step, readSchema(store), store, migrate);
+            const hasVersion = schema?.version === this.definition.version;
+            if (hasVersion && isSame(schema.fields, merge(this.definition, schema)))
+                this.#whyNotYet = undefined;
         } catch (error) {
-            const isAboutData = isA(error, Refused) || isA(error, Mismatch);
-            if (step.step === "build" && isAboutData)
-                return { code: CODE_FAILED, reply: error.message };
-            if (!isA(error, Refused)) throw error;
-            throw new Error(`it was refused with ${error.code}: ${error.message}`, {
-                cause: error,
-            });
+            if (!(error instanceof MeshError)) throw error;
+            this.#whyNotYet = error.message;
         }
-        return success(null);
+        this.revision = revision;
+        return this.#catalog;
     }
 }

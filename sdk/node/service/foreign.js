@@ -63,8 +63,8 @@ export function checkKeys({ type: [{ key = [] }] }, path) {
         throw errorOf(
             STATUS.ECONFIG,
             `${path} was created by Python, which encodes a key of the kind ${kind} in another ` +
-                "way, so this release would not find its rows. In Python, first copy the rows to " +
-                "a table whose keys are strings or integers, and use that table",
+                "way, so this release would not find its rows. In a migration, copy the rows to " +
+                "a new table, and drop this one",
         );
 }
 

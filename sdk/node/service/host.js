@@ -15,10 +15,10 @@ import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { explain, reword } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { isOutage } from "../watch.js";
-import { merge } from "./deploy.js";
 import { Election, SEVERAL, servicesIn } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
 import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
+import { merge } from "./schema.js";
 
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
@@ -110,7 +110,7 @@ export class Host {
         const health = this.#health;
         let text = this.#waitsFor;
         if (health && health.verdict !== "healthy")
-            text = text === STARTING ? health.summary : `${health.summary} (${text})`;
+            text = text === STARTING || health.summary.includes(text) ? health.summary : `${health.summary} (${text})`;
         const error = errorOf(STATUS.ENOLEADER, `${this.#name} is not ready: ${text}`);
         return Object.assign(error, { health });
     }
@@ -150,8 +150,9 @@ export class Host {
         // Refuse a definition before it takes the replica away from a running release. The replica
         // checks again, because this copy of the schema may be out of date.
         for (const { definition, program } of this.#services) {
-            const last = this.#election.lastSchema(program);
-            if (last) merge(definition, last);
+            const last = this.#election.schemaOfPredecessor(program);
+            if (last?.version === definition.version) merge(definition, last);
+            else if (last?.version > definition.version) throw outdated(definition, last.version);
         }
         await this.#election.enter(name, this.#programs);
         this.#checkNeighbours(); // another open() may have entered meanwhile
@@ -175,11 +176,9 @@ export class Host {
         let reportAt = performance.now() + FIRST_REPORT_MS;
         let healthAt = performance.now() + HEALTH_MS;
         while (!this.#isReady && !this.#closing.signal.aborted) {
-            const hasProgressed = await this.#turn();
+            await this.#turn();
             if (this.#isReady) return;
-            if (hasProgressed) {
-                this.#health = undefined; // it is out of date, and a new one would delay the steps
-            } else if (performance.now() > healthAt) {
+            if (performance.now() > healthAt) {
                 this.#health = await this.health(log, ASK_MS).catch(() => undefined);
                 healthAt = performance.now() + HEALTH_MS;
             }
@@ -190,7 +189,7 @@ export class Host {
                 printError(this.#notReady().message + remedies.join(""));
                 reportAt = performance.now() + REPORT_MS;
             }
-            if (!hasProgressed) await pause(OPENING_POLL_MS);
+            await pause(OPENING_POLL_MS);
         }
     }
 
@@ -204,7 +203,8 @@ export class Host {
         });
         while (!signal.aborted && !this.#failure) {
             try {
-                if (!(await this.#turn())) await pause(POLL_MS, { signal, ref });
+                await this.#turn();
+                await pause(POLL_MS, { signal, ref });
             } catch (error) {
                 const shown = error instanceof MeshError ? error.message : error;
                 printError(`${this.#name}:`, shown);
@@ -216,12 +216,10 @@ export class Host {
         await this.#leave();
     }
 
-    /* Returns whether there is more to do at once. */
     async #turn() {
         this.#followPeers();
-        if (this.#election) return this.#takePart();
-        if (!this.#isReady) await this.#askService();
-        return false;
+        if (this.#election) await this.#takePart();
+        else if (!this.#isReady) await this.#askService();
     }
 
     /* `zmqnet reload` reaches only replicas. */
@@ -271,14 +269,14 @@ export class Host {
         else if (!this.#replica && isEligible && election.win()) await this.#startReplica();
         this.#hasCompeted = true;
 
-        if (this.#replica) return this.#tend(this.#replica);
-        if (!this.#isReady) {
+        if (this.#replica) {
+            await this.#tend(this.#replica);
+        } else if (!this.#isReady) {
             const why = election.whyNot || "another worker runs the replica";
             this.#waitsFor = `it is waiting for its replica, because ${why}`;
             const isAboutToWin = isEligible && siblings.all.some((other) => other.isReplica);
             this.#isReady = !isAboutToWin && election.isOtherReady(!isEligible);
         }
-        return false;
     }
 
     async #startReplica() {
@@ -298,9 +296,12 @@ export class Host {
     }
 
     async #tend(replica) {
-        const hasProgressed = await replica.tend();
+        await replica.tend();
+        // Without an older worker to take it back, the replica stays, because it may be needed to vote.
+        if (!this.#isReady && replica.obstacle && this.#election.hasPredecessor)
+            throw replica.obstacle;
         this.#waitsFor = replica.waitsFor;
-        if (!replica.isReady) return hasProgressed;
+        if (!replica.isReady) return;
         this.#election.announce(replica.schemas);
         this.#isReady = true;
 
@@ -310,7 +311,6 @@ export class Host {
             run.leadership = leadership;
             run.done = run.done.then(() => lead(run.job, leadership));
         }
-        return hasProgressed;
     }
 
     async #resign() {
@@ -342,6 +342,14 @@ export async function connect({ peers, name, keyFile, directory, usesSocket, ask
         }
     }
 }
+
+const outdated = ({ name }, version) =>
+    errorOf(
+        STATUS.ECONFIG,
+        `the data of ${name} has been migrated to version ${version}, but this release does not ` +
+            `have migration ${version}. Deploy a release that has it, or restore a backup from ` +
+            "before the migration",
+    );
 
 function codeOf(services) {
     const codes = services.map(({ definition }) => definition.code);

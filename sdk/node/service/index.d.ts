@@ -65,7 +65,7 @@ export type Called<M extends Methods, Args> = {
         : M[Name];
 };
 
-/** The argument of {@link service}. In commands, queries and migrations, `this` is the state. */
+/** The argument of {@link service}. In commands and queries, `this` is the state. */
 export interface ServiceOptions<State, Commands extends Methods, Queries extends Methods, Args> {
     /** The name of the service and of its log, such as "Shop". It consists of 1 to 64 characters
      * from `A-Za-z0-9._-`. */
@@ -117,12 +117,77 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
      * arguments do not fit, the replica refuses the call with the code 400. Without a schema,
      * nothing checks the arguments at run time. */
     args?: Args & Record<string, Schema<any, any>>;
-    /** `2() { ... }` converts the data from version 1 to version 2, and so on. A migration is one
-     * transaction. It runs once, when every member runs a release that contains it. After it has
-     * committed, releases that lack it are refused. A new service runs no migrations. */
-    migrations?: Record<number, (this: State) => undefined>;
+    /**
+     * `2(data) { ... }` converts the stored data from version 1 to version 2, and so on. A release
+     * runs only on data of its own version, so the first replica that has a new migration runs it
+     * inside {@link open}. Either all pending migrations take effect, or none does. Afterwards,
+     * releases that lack them no longer run calls. A new service runs no migrations.
+     *
+     * A migration blocks the event loop. It may run again, so it must have no other effects.
+     */
+    migrations?: Record<number, (this: void, data: StoredData) => undefined>;
+    /** For each command, query or task whose arguments or result have changed their meaning, the
+     * number of the migration with which they last did: `{ refund: 2 }`. Older callers are then
+     * refused with the code 501. That migration must update or discard the function's stored timers
+     * and tasks, with {@link StoredData.work}. */
+    since?: Record<string, number>;
     /** Renames fields and tables without touching their data: `{ newName: "oldName" }`. */
     storedAs?: { [Name in keyof NoInfer<State>]?: string };
+}
+
+/** The argument of a migration: exactly what is stored, by the stored names. No default is filled
+ * in, and no schema runs. A value is a copy, so a change takes effect only when you store it. */
+export interface StoredData {
+    /** The ordinary fields. A field that was never written is absent. */
+    readonly fields: StoredFields;
+    /** A table that does not exist is empty, and writing to it creates it. */
+    table<K extends Key = any, Row = any>(name: string): StoredTable<K, Row>;
+    /** The same as `table(name)`, because a table in Node.js has no type of keys to declare. */
+    createTable<K extends Key = any, Row = any>(name: string): StoredTable<K, Row>;
+    /** Does nothing if `from` does not exist.
+     * @throws {TypeError} if both tables have rows */
+    renameTable(from: string, to: string): void;
+    /** Does nothing if the table does not exist. */
+    dropTable(name: string): void;
+    /** The stored timers and tasks of a function, which this release need not have. */
+    work<Args extends object = any>(name: string): StoredWork<Args>;
+}
+
+/** The ordinary fields in a migration, like a Map. */
+export interface StoredFields extends Iterable<[string, any]> {
+    get<T = any>(name: string): T | undefined;
+    has(name: string): boolean;
+    set(name: string, value: unknown): this;
+    delete(name: string): boolean;
+    keys(): Iterable<string>;
+}
+
+/** A table in a migration, like a Map in the order of its keys. A loop reads one row at a time. It
+ * also visits the rows that it inserts ahead of itself. */
+export interface StoredTable<K, Row> extends Iterable<[K, Row]> {
+    readonly size: number;
+    get(key: K): Row | undefined;
+    has(key: K): boolean;
+    set(key: K, row: unknown): this;
+    delete(key: K): boolean;
+    clear(): void;
+    keys(): Iterable<K>;
+    values(): Iterable<Row>;
+    entries(): Iterable<[K, Row]>;
+    /** Replaces each row by what `convert` returns.
+     * @throws {TypeError} if `convert` returns nothing */
+    update(convert: (row: Row, key: K) => {} | null): void;
+    deleteWhere(test: (row: Row, key: K) => boolean): void;
+}
+
+/** The stored timers and tasks of one function, in a migration. They keep their ids and times. */
+export interface StoredWork<Args> {
+    /** Replaces the arguments of each item by what `convert` returns. */
+    update(convert: (args: Args) => object): void;
+    /** Deletes the items that pass the test, or all items. */
+    discard(test?: (args: Args) => boolean): void;
+    /** Gives the items to another function. */
+    rename(name: string): void;
 }
 
 /** The schedule of a periodic command: an interval, or a cron expression. */
@@ -191,15 +256,13 @@ export function service<
     },
 ): Definition<Called<Commands, Args>, Called<Queries, Args>>;
 
-/** Information about the running command. A query can read only `version`. */
+/** Information about the running command. A query cannot read its time or its token. */
 export interface Context {
     /** The log's time. Unlike the clock of the leader, it never goes back in a failover, and a test
      * can set it. */
     readonly time: Date;
     /** The log's time, in microseconds since 1970. */
     readonly timeUs: number;
-    /** The version of the data: 1, or the number of the last migration that has committed. */
-    readonly version: number;
     readonly term: number;
     readonly index: number;
     /** A fencing token, which increases from command to command. Compare the terms first, and then
@@ -212,8 +275,8 @@ export interface Context {
 }
 
 /**
- * Returns the context of the running command, query or migration.
- * @throws {Error} outside of a command, a query or a migration
+ * Returns the context of the running command or query.
+ * @throws {Error} outside of a command or a query
  */
 export function context(): Context;
 
@@ -546,17 +609,6 @@ export function index<K, Row, const Fields extends readonly (Path<Row> | `-${Pat
     options?: { unique?: boolean },
 ): Index<K, Row, { [I in keyof Fields]: ValueAt<Row, Fields[I]> }>;
 
-/**
- * Reads a field or a table that is stored, but that `state` no longer has. It is meant for
- * migrations: `removed<Order[]>(this, "orders")`. A table is a {@link ReadonlyTable}. Changes to
- * the result are not stored.
- * @throws {TypeError} there is no such removed field
- */
-export function removed<T = unknown>(state: object, storedName: string): T;
-
-/** In a migration, this deletes the data of a field or a table that `state` no longer has. */
-export function deleteRemoved(state: object, storedName: string): void;
-
 /* ---- running and calling it ---- */
 
 /** The options of {@link open}. `$NAME` stands for an environment variable. */
@@ -599,6 +651,8 @@ export interface OpenOptions {
     restoreAsCopy?: boolean;
     /** Take backups regularly. The default is `$ZMQNET_BACKUPS`, or no backups. */
     backups?: BackupSchedule;
+    /** If false, the replica does not back up the old data before it publishes a migration. */
+    upgradeBackup?: boolean;
     /** The name under which the data is stored, by default the service's `name`. If you rename the
      * service, give its old name here. */
     program?: string;
@@ -649,8 +703,9 @@ export type Returned<T> = T extends void ? null : T;
  *
  * - `Refused`: the method refused the call, or zmqnet did. zmqnet uses the codes 400 (the arguments
  *   do not fit), 403 (the command is internal),
- *   409 (a duplicate in a unique index), 422 (the `key` was used for a different call)
- *   and 501 (the leader's release still lacked the command at the timeout)
+ *   409 (a duplicate in a unique index), 410 (the `key` was applied before the command's `since`),
+ *   422 (the `key` was used for a different call) and 501 (at the timeout, the leader's release
+ *   still lacked the command, or meant something else by it)
  * - {@link Failed}: the command failed, and nothing was changed
  * - `Unknown`: the call timed out, and the command may have committed or may still commit. It is
  *   safe to repeat the command only if both calls carry the same `key`
@@ -768,6 +823,7 @@ export type OpenAllOptions = {
         | "recordsBytesMax"
         | "runTimeout"
         | "paused"
+        | "upgradeBackup"
         ? OpenOptions[Name] | Record<string, OpenOptions[Name]>
         : OpenOptions[Name];
 };
@@ -814,6 +870,39 @@ export function openBackup<Commands extends Methods, Queries extends Methods>(
     path: string,
     options?: { program?: string },
 ): Backup<Queries>;
+
+/** What {@link rehearse} has measured. */
+export interface Rehearsal {
+    fromVersion: number;
+    toVersion: number;
+    /** For how many milliseconds commands would wait for the migrations. The backup and the
+     * replication of the result add to that. */
+    pause: number;
+    /** The most memory that this process has used so far, with its copy of the data. */
+    peakMemoryBytes: number;
+    /** The size of the data after the upgrade. */
+    finalBytes: number;
+    limitBytes: number;
+    /** Whether the final size is within the limit, or no larger than before. */
+    fits: boolean;
+    /** The first rows, timers and tasks that the release could not use, although it would start. */
+    problems: string[];
+}
+
+/**
+ * Tries an upgrade on a copy of the data in this process, and changes nothing. An installer should
+ * call it before it stops the installed release. The migrations block the event loop.
+ *
+ * @param source a backup, an export, or the data directory of a running replica
+ * @param options as for {@link open}
+ * @throws {MeshError} if the definition would be refused, or the source cannot be read
+ * @throws {Failed} if a migration fails
+ */
+export function rehearse(
+    definition: Definition<any, any>,
+    source: string,
+    options?: Pick<OpenOptions, "program" | "recordsBytesMax">,
+): Promise<Rehearsal>;
 
 export {};
 

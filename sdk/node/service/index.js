@@ -3,8 +3,10 @@
  * A replicated service as one object, on top of Client and Replica. index.d.ts documents all that
  * is public, and docs/reference/service-protocol.md the formats. A module uses only later ones:
  *
+ *     upgrades      rehearse() and checkUpgrades(), which try a release on older data
  *     backups       openBackup(), which reads a backup with a definition
  *     testing       sandbox(), which runs a service in a unit test
+ *     loading       the requests that import a file
  *     world         the service core and the record store without a log
  *     opening       open() and openAll(), and their options
  *     reports       sql() and exportData(), which run the command
@@ -12,15 +14,17 @@
  *     operator      `service.operator`, and how it shows timers and tasks
  *     host          runs the replica while this worker is elected; the leader's jobs
  *     election      which worker that is: the locks and files in the service's directory
- *     replica       the running replica: its transactional logs, and the steps of their deploys
+ *     replica       the running replica: its transactional logs, and how their rollouts stand
  *     tasks         runs the attempts of tasks, as the service core orders
  *
+ *     release       the callbacks of the service core's rollout
+ *     validation    checks all stored data against a definition
+ *     migration     the stored data, as a migration sees it
  *     executor      runs each call as a transaction, and turns exceptions into outcomes
  *     admin         the requests of an import
  *     exchange      import
  *     deferred      setTimer(), cancelTimer() and enqueue()
- *     deploy        how a release takes effect: new fields, indexes and migrations
- *     state         `this` of a call, its commit, and removed fields
+ *     state         `this` of a call, and its commit
  *     definition    service()
  *     cron          the times of a cron expression
  *     importing     which modules are calling, and when their import has finished
@@ -30,7 +34,8 @@
  *     journal       the writes before the commit, and scans that do not see them
  *     reachable     which rows a command can still change
  *
- *     catalog       the stored schema, and the entries of stored indexes
+ *     catalog       what a call needs of the schema, and the entries of stored indexes
+ *     schema        the stored schema, and whether a definition fits it
  *     foreign       the fields that Python has created, and what Node.js would misread in them
  *     layout        the keys of the records
  *     values        values to JSON and back
@@ -46,4 +51,4 @@ export { cancelTimer, enqueue, setTimer } from "./deferred.js";
 export { service } from "./definition.js";
 export { open, openAll } from "./opening.js";
 export { exportData, sql } from "./reports.js";
-export { deleteRemoved, removed } from "./state.js";
+export { rehearse } from "./upgrades.js";

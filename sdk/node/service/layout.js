@@ -2,15 +2,15 @@
 /*
  * The keys of a service's records, as strings with one character for each byte. The package for
  * Python uses the same bytes, and they are on disk, so they must never change.
- * docs/reference/service-protocol.md specifies them. The first bytes b, e, k, n, q and w belong to
- * the service core.
+ * docs/reference/service-protocol.md specifies them. The first bytes b, c, e, k, m, n, q, r, s and
+ * w belong to the service core.
  */
 import { types } from "node:util";
 import { addon } from "../addon.cjs";
 import { Mismatch, describe, halfPair, isUnicode } from "./values.js";
 
 export const SCHEMA = "s";
-export const REVISION = "r"; // a hash of the schema, so that a call notices a change cheaply
+export const REVISION = "r"; // it changes with the schema and the indexes
 export const FIELD = "f";
 export const TABLE = "t";
 export const INDEX = "i";
@@ -37,6 +37,12 @@ function bigEndian(number, length) {
 
 export const tablePrefix = (storedName) => TABLE + encodePart(storedName);
 export const indexPrefix = (id) => INDEX + bigEndian(id, 4);
+
+/* The JSON of the key, and that of the row. */
+export function splitRow(record) {
+    const end = record.indexOf("\n");
+    return [record.slice(0, end), record.slice(end + 1)];
+}
 
 /* The lowest key that is above all keys with this prefix. */
 export function endOf(prefix) {

@@ -11,11 +11,11 @@ import {
 } from "../arguments.js";
 import { printError } from "../errors.js";
 import { makeCaller, operatorOf } from "./calls.js";
-import { own } from "./catalog.js";
 import { Definition } from "./definition.js";
 import { Host } from "./host.js";
 import { watchImports } from "./importing.js";
 import { routesTo, places } from "./reports.js";
+import { own } from "./schema.js";
 import { isPlainObject } from "./values.js";
 
 const OPTIONS = [
@@ -35,6 +35,7 @@ const OPTIONS = [
     "restore",
     "restoreAsCopy",
     "backups",
+    "upgradeBackup",
     "program",
     "recordsBytesMax",
     "paused",
@@ -42,7 +43,7 @@ const OPTIONS = [
     "stopSnapshotTimeout",
 ];
 /* These may also be objects, with a value for some of the services. */
-const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "runTimeout", "paused"];
+const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "runTimeout", "paused", "upgradeBackup"];
 /* zmqnet-service sets this environment variable, so it also reaches the program's threads and child
  * processes. In the main thread, the global symbol with this name has a replacement for openAll().
  * A variable of this module would not do, because the program may use its CommonJS copy. */
@@ -86,6 +87,7 @@ export function hostedOf(definitions, given = {}) {
             restore: absolute(options.restore || defaults.restore),
             restoreAsCopy: options.restoreAsCopy ?? defaults.restoreAsCopy,
             backups: backups && { ...backups, dir: absolute(backups.dir) },
+            upgradeBackup: options.upgradeBackup,
             recordsBytesMax: options.recordsBytesMax,
             runTimeout: options.runTimeout ?? RUN_TIMEOUT_MS,
             isPaused: options.paused ?? defaults.paused,

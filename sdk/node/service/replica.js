@@ -1,32 +1,32 @@
 // SPDX-License-Identifier: MIT
 /* The replica of one or more services, from its start in this process to its stop. */
 import { join } from "node:path";
+import { addon } from "../addon.cjs";
 import { Transactions } from "../arguments.js";
-import { CODE_FAILED, MeshError, Refused, STATUS, errorOf, printError } from "../errors.js";
+import { CODE_FAILED, MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { Replica } from "../nodes.js";
-import { Release, failureOf } from "./deploy.js";
-import { ABORTED, Executor, SCHEMA_QUERY } from "./executor.js";
+import { announcementsOf } from "./catalog.js";
+import { Executor, SCHEMA_QUERY } from "./executor.js";
+import { Release } from "./release.js";
+import { IMPORTING } from "./schema.js";
 import { Store } from "./store.js";
 import { Runner } from "./tasks.js";
 import { withExcuse } from "./watchdog.js";
 
 /* The timeout of the replica's own calls. It is short, so that the host soon notices a close(). */
 export const ASK_MS = 1000;
-/* Only replicas may send on this channel. It carries steps to the leader. */
-const STEPS_CHANNEL = 254;
-export const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
-const REVIEW_MS = 1000; // while a migration or an import is pending, or the replica is joining
+const REVIEW_MS = 1000; // between two reads of the schema, while an import is running
 export const STARTING = "the service is starting";
 const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
 const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
-const PROBLEM_STARTING = 41; // ZMQNET_PROBLEM_STARTING
 const ROUTINE = ["bootstrapped", "recovered"];
-const STATELESS_ROLES = ["witness", "none"];
+/* The standings in which waiting does not help a release: src/service/core/rollout.h. */
+const HINDERED = ["failed", "outdated", "refused"];
 const NO_HANDLER =
     "this replica has no message handler. To call its replicated log, " +
     "use `zmqnet send --ordered`, or ordered=1 over HTTP";
 
-function transactionsOf(executor, runner, { definition, isPaused, recordsBytesMax }) {
+function transactionsOf(executor, release, runner, { definition, isPaused, recordsBytesMax }) {
     const inStore = (run) => (request, native, log) => {
         const store = new Store(native, log);
         try {
@@ -43,7 +43,9 @@ function transactionsOf(executor, runner, { definition, isPaused, recordsBytesMa
         execute: inStore((request, store) => executor.execute(request, store)),
         query: inStore((query, store) => executor.query(query, store)),
         nextTime: (question) => executor.nextTime(question),
+        rollout: inStore((job, store) => release.run(job, store)),
         runner,
+        release: release.options,
         functions: definition.functions,
         isPaused,
         recordsBytesMax,
@@ -52,7 +54,7 @@ function transactionsOf(executor, runner, { definition, isPaused, recordsBytesMa
 
 export class RunningReplica {
     isReady = false; // it has been, and then stays so
-    waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
+    waitsFor = STARTING; // a part of the rollout. The health report has all other reasons
     #services;
     #replica;
     #failure;
@@ -60,19 +62,12 @@ export class RunningReplica {
     /* `hosted` are the services of the Host. */
     constructor(hosted, settings) {
         const names = hosted.map(({ program }) => program);
-        this.#services = hosted.map(
-            (one) =>
-                new RunningService(
-                    one,
-                    new Release(one.definition, settings.name, names, one.isPaused),
-                ),
-        );
+        this.#services = hosted.map((one) => new RunningService(one, names));
         const options = settings.ofReplica;
         this.#replica = new Replica(settings.peers, settings.name, {
             ...options,
             key: settings.keyFile,
             logs: this.#services.map((service) => service.logIn(join(settings.directory, "log"))),
-            channels: [STEPS_CHANNEL],
         });
         this.#replica.setReady(false);
         for (const service of this.#services) service.start(this.#replica);
@@ -95,8 +90,14 @@ export class RunningReplica {
         return this.#replica.health(options);
     }
 
+    /* An error if a release cannot execute, although the replica can keep running. */
+    get obstacle() {
+        return this.#services.find(({ obstacle }) => obstacle)?.obstacle;
+    }
+
+    /* Of the services that this replica executes. */
     get schemas() {
-        const known = this.#services.filter(({ schema }) => schema);
+        const known = this.#services.filter(({ schema, obstacle }) => schema && !obstacle);
         return Object.fromEntries(known.map(({ name, schema }) => [name, schema]));
     }
 
@@ -110,25 +111,22 @@ export class RunningReplica {
         await this.#replica.close();
     }
 
-    /* Takes the steps that are due. Returns whether it has taken one. Throws if the replica cannot
-     * continue. */
+    /* Follows the rollouts. Throws if the replica cannot continue. */
     async tend() {
         if (this.#failure) throw this.#failure;
-        const progress = await Promise.all(this.#services.map((service) => service.tend()));
+        await Promise.all(this.#services.map((service) => service.tend()));
         if (!this.isReady) this.#checkReadiness();
         if (this.isReady) for (const service of this.#services) service.startWork();
-        return progress.includes(true);
     }
 
     /* The log of a new service starts only when all replicas have opened it. The replica must not
      * wait for that, because a rolling deploy would then never reach the other replicas. */
     #checkReadiness() {
-        const members = Object.values(this.schemas).flatMap((s) => Object.values(s.members));
+        const members = this.#services.flatMap(({ schema }) => (schema ? announcementsOf(schema) : []));
         const waiting = this.#services.filter(({ isReady }) => !isReady);
-        const needed = waiting.find(
-            ({ name, schema }) =>
-                schema || members.every(({ services }) => services?.includes(name)),
-        );
+        const isNeeded = ({ name, hasData }) =>
+            hasData || members.every(({ services }) => services?.includes(name));
+        const needed = waiting.find(({ obstacle }) => obstacle) ?? waiting.find(isNeeded);
         if (needed) {
             this.waitsFor = (this.#services.length > 1 ? `${needed.name}: ` : "") + needed.waitsFor;
             return;
@@ -140,25 +138,7 @@ export class RunningReplica {
     }
 
     async #serveMessages() {
-        // Without waiting, so that the migration of one service does not delay the other services.
-        for await (const message of this.#replica) this.#serve(message);
-    }
-
-    async #serve(message) {
-        try {
-            if (message.channel !== STEPS_CHANNEL) return message.refuse(1, NO_HANDLER);
-            await this.#relay(JSON.parse(message.body));
-            message.answer();
-        } catch (error) {
-            message.refuse(1, error.message);
-        }
-    }
-
-    #relay(step) {
-        const service = this.service(step.service);
-        if (service) return service.runStep(step);
-        const names = this.#services.map(({ name }) => name).join(", ");
-        throw errorOf(STATUS.ENOLOG, `this replica runs ${names}, and not ${step.service}`);
+        for await (const message of this.#replica) message.refuse(1, NO_HANDLER);
     }
 }
 
@@ -168,28 +148,24 @@ class RunningService {
     /* The latest; its signal says whether it has ended. */
     leadership;
     isReady = false; // it has been, and then stays so
-    waitsFor = STARTING; // a step of the deploy. The health report has all other reasons
     schema; // as last read
     runner;
     #hosted;
     #executor;
     #release;
     #replica;
-    #plan = { waitsFor: STARTING };
-    #isMember = false; // it keeps the state. A replica that joins does so only later
+    #report = {}; // of the rollout
     #reviewed = {}; // the revision, and the time
     #hasStartedWork = false;
-    #lastStep = Promise.resolve();
 
-    constructor(hosted, release) {
+    /* The replica runs all of `services`. */
+    constructor(hosted, services) {
+        const { definition, isPaused, upgradeBackup } = hosted;
+        const onFailure = (name, error) => printError(`${definition.name}: ${name} has failed:`, error);
         this.name = hosted.program;
         this.#hosted = hosted;
-        this.#release = release;
-        this.#executor = new Executor(
-            hosted.definition,
-            (name, error) => printError(`${hosted.definition.name}: ${name} has failed:`, error),
-            hosted.runTimeout,
-        );
+        this.#release = new Release(definition, onFailure, { services, isPaused, upgradeBackup });
+        this.#executor = new Executor(definition, onFailure, hosted.runTimeout);
         this.#executor.onImport = (text) => printError(`${this.name}: ${text}`);
         this.runner = new Runner(hosted.definition, hosted.taskCaller);
     }
@@ -197,13 +173,12 @@ class RunningService {
     /* The options of its log. */
     logIn(dataDir) {
         const { program, replace, restore, restoreAsCopy, backups } = this.#hosted;
-        const state = transactionsOf(this.#executor, this.runner, this.#hosted);
+        const state = transactionsOf(this.#executor, this.#release, this.runner, this.#hosted);
         return { state, dataDir, log: program, program, replace, restore, restoreAsCopy, backups };
     }
 
     start(replica) {
         this.#replica = replica;
-        this.#reportProblem();
         if (this.#hosted.isPaused)
             printError(`${this.name}: timers and tasks are paused in this process`);
     }
@@ -215,109 +190,64 @@ class RunningService {
         this.#hosted.whenImported().then(() => this.runner.startWork());
     }
 
-    get #leader() {
-        return this.#replica.logStatus(this.name).leader;
-    }
-
-    async #read(query) {
-        const { reply } = await this.#replica.read(query, { log: this.name, timeout: ASK_MS });
-        return JSON.parse(reply);
-    }
-
-    #append(step, timeout = undefined) {
-        return this.#replica.append(this.#executor.entryOf(step), { log: this.name, timeout });
-    }
-
     /* Whether the replica leads, and its release has taken effect. */
     get isLeading() {
         return this.isReady && this.leadership?.signal.aborted === false;
     }
 
-    /* To the leader, wherever it is. */
-    async #sendStep(step) {
-        const leader = this.#leader;
-        if (!leader) throw errorOf(STATUS.ENOLEADER, "there is no leader");
-        const message = JSON.stringify({ ...step, service: this.name });
-        await this.#replica.ask(leader, message, { channel: STEPS_CHANNEL, timeout: ASK_MS });
+    get waitsFor() {
+        return this.#report.why || STARTING;
     }
 
-    /* ---- the steps of a deploy ---- */
+    get hasData() {
+        return this.#report.dataVersion > 0;
+    }
+
+    get obstacle() {
+        const { standing, why } = this.#report;
+        return HINDERED.includes(standing) ? errorOf(STATUS.ECONFIG, why) : undefined;
+    }
 
     /* As RunningReplica.tend(). */
     async tend() {
+        const last = this.#report;
+        this.#report = addon.rolloutReport(...this.runner.log) ?? last;
+        const { standing, why, isReady, isFatal } = this.#report;
+        if (isFatal) throw errorOf(STATUS.ECONFIG, why);
+        if (standing !== last.standing && HINDERED.includes(standing))
+            printError(`${this.name}: ${why}`);
+        if (isReady && this.#isReviewDue()) await this.#review();
+        // Calls need a quorum too, so the service is not ready until the schema could be read.
+        this.isReady ||= Boolean(isReady && this.schema);
         this.#reportProblem();
-        if (!this.#isReviewDue()) return false;
-        try {
-            await this.#review();
-            if (!this.#plan.step) return false;
-            await this.#sendStep(this.#plan.step);
-            return true;
-        } catch (error) {
-            if (!(error instanceof MeshError) || error.status === STATUS.ECONFIG) throw error;
-            if (error instanceof Refused) this.waitsFor += `: ${error.message}`;
-            return false; // an outage, or a long migration
-        }
     }
 
     #isReviewDue() {
-        const { revision, at } = this.#reviewed;
-        if (!this.isReady || this.#plan.step || this.#executor.revision !== revision) return true;
-        const isPending = this.#isMember
-            ? this.schema.version < this.#executor.definition.version || this.schema.import
-            : this.#replica.logStatus(this.name).records > 0;
-        return isPending && performance.now() > at + REVIEW_MS;
+        const { revision, standing, at } = this.#reviewed;
+        if (!this.schema || this.#executor.revision !== revision) return true;
+        if (this.#report.standing !== standing) return true;
+        return this.schema.import && performance.now() > at + REVIEW_MS;
     }
 
     async #review() {
-        const [replica, { revision }] = [this.#replica, this.#executor];
-        const schema = await this.#read(SCHEMA_QUERY);
-        // After the read, so that the configuration is at least as new as the schema.
-        const { logs } = await replica.status(undefined, { timeout: ASK_MS });
-        const { members } = logs.find(({ name }) => name === this.name);
-        const names = members
-            .filter(({ role }) => !STATELESS_ROLES.includes(role))
-            .map((m) => m.name);
-        const plan = this.#release.plan(schema, names);
-        if (plan.problem && plan.problem !== this.#plan.problem)
-            printError(`${this.name}: ${plan.problem}`);
-        this.#plan = plan;
-        this.#reviewed = { revision, at: performance.now() };
-        this.schema = schema;
-        this.#isMember = names.includes(replica.name);
-        this.waitsFor = plan.waitsFor;
-        this.#reportProblem();
-        if (!plan.waitsFor) this.isReady = true;
+        const [{ revision }, { standing }] = [this.#executor, this.#report];
+        try {
+            const options = { log: this.name, timeout: ASK_MS };
+            const schema = JSON.parse((await this.#replica.read(SCHEMA_QUERY, options)).reply);
+            if (schema?.import && !this.schema?.import) printError(`${this.name}: ${IMPORTING}`);
+            this.schema = schema;
+            this.#reviewed = { revision, standing, at: performance.now() };
+        } catch (error) {
+            if (!(error instanceof MeshError)) throw error; // otherwise it is an outage
+        }
     }
 
     /* A log has room for one problem of its program, so this chooses the most important one. */
     #reportProblem() {
         const [text, code] = [
-            [this.#plan.problem, PROBLEM_PROGRAM],
-            [this.#plan.waitsFor, PROBLEM_STARTING],
+            [this.schema?.import && IMPORTING, PROBLEM_PROGRAM],
             [this.#executor.quarantine?.problem, PROBLEM_QUERY_SUSPENDED],
         ].find(([text]) => text) ?? [""];
         this.#replica.setProblem(text.replaceAll("\0", ""), this.name, code);
-    }
-
-    /* At the leader: runs a step for another replica, or for this one. Steps run one at a time, so
-     * that the failure of a migration is stored before a repeated request could run it again. */
-    runStep(step) {
-        const done = this.#lastStep.then(() => this.#runStep(step));
-        this.#lastStep = done.catch(() => {});
-        return done;
-    }
-
-    async #runStep(step) {
-        try {
-            await this.#append(step, STEP_MS);
-        } catch (error) {
-            const isAborted = ABORTED.includes(error.status);
-            const what = isAborted
-                ? `the step ${step.step} has failed, and nothing was changed: `
-                : "";
-            const failure = failureOf(step, what + error.message);
-            if (!failure || !(isAborted || error.code === CODE_FAILED)) throw error;
-            await this.#append(failure);
-        }
     }
 }

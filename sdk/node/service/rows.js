@@ -10,9 +10,9 @@
  * it is about to read (see sync()). So a read cannot change what the command commits.
  */
 import { types } from "node:util";
-import { splitRow } from "./catalog.js";
+import { ForeignOrder } from "./catalog.js";
 import { Journal } from "./journal.js";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart } from "./layout.js";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart, splitRow } from "./layout.js";
 import { budgetBytes, keepReachable } from "./reachable.js";
 import { BINARY, REVERSE } from "./store.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
@@ -113,7 +113,7 @@ export class Rows {
     /* Counts the calls of sync() and #release() that have not returned. One of them can end in a
      * stack overflow, which the command may catch. */
     #unfinishedN = 0;
-    #defaults;
+    #undeclared; // the stored names of the fields that only other releases have declared
 
     /* `type` is a TableType. */
     constructor(type, call, isWritable) {
@@ -121,7 +121,8 @@ export class Rows {
         this.call = call;
         this.#isWritable = isWritable;
         if (isWritable) this.#journal = new Journal(call.store);
-        this.#defaults = call.catalog.rowDefaults.get(type.storedName);
+        const known = call.catalog.rowFields.get(type.storedName) ?? [];
+        this.#undeclared = known.filter((name) => !type.declared.has(name));
     }
 
     find(key) {
@@ -200,8 +201,8 @@ export class Rows {
 
     /* Those that another release has declared, and those that our schema would drop. */
     #unknownFieldsOf(row) {
-        const { schema, declared } = this.type;
-        if (!schema && this.#defaults.size === declared.size) return undefined;
+        const { schema } = this.type;
+        if (!schema && this.#undeclared.length === 0) return undefined;
         const old = this.valueOf(row);
         if (!isPlainObject(old)) return undefined;
         const { value: known } = schema ? tryValidate(schema, this.#withoutUndeclared(old)) : {};
@@ -211,22 +212,19 @@ export class Rows {
     }
 
     #isUndeclared(name) {
-        const storedName = this.type.renames.get(name) ?? name;
-        return this.#defaults.has(storedName) && !this.type.declared.has(storedName);
+        return this.#undeclared.includes(this.type.renames.get(name) ?? name);
     }
 
     #withoutUndeclared(value) {
-        if (this.#defaults.size === this.type.declared.size || !isPlainObject(value)) return value;
+        if (this.#undeclared.length === 0 || !isPlainObject(value)) return value;
         return Object.fromEntries(Object.entries(value).filter(([n]) => !this.#isUndeclared(n)));
     }
 
     #decode(text) {
         const row = this.call.catalog.read(this.type.storedName, text);
-        for (const name of isPlainObject(row) ? this.type.declared : []) {
-            const fallback = this.#defaults.get(name);
+        for (const [name, fallback] of isPlainObject(row) ? this.type.declared : [])
             if (fallback !== undefined && !Object.hasOwn(row, name))
-                row[name] = this.call.catalog.read(this.type.storedName, fallback);
-        }
+                row[name] = readStored(fallback);
         return rename(row, this.type.renames);
     }
 
@@ -432,8 +430,12 @@ export class Rows {
         for (const index of indexes) {
             const original = entryIfAny(index, before, row.key);
             const values = after === MISSING ? undefined : index.valuesOf(after);
-            const newKey = values && index.keyOf(values);
-            if (newKey) index.checkSize(newKey, row.key);
+            const keyOf = () => {
+                const key = index.keyOf(values);
+                index.checkSize(key, row.key);
+                return key;
+            };
+            const newKey = values && index.maintain(store, this.nameOf(row), keyOf);
             const entry = newKey && newKey + row.key;
             if (entry && entry !== original && index.mustBeUnique(values))
                 uniqueChecks.set(newKey, { index, values });
@@ -467,6 +469,7 @@ function entryIfAny(index, row, rowKey) {
         return entry.length > KEY_BYTES_MAX ? undefined : entry;
     } catch (error) {
         if (error instanceof Mismatch) return undefined;
+        if (error instanceof ForeignOrder && !index.isInUse) return undefined;
         throw error;
     }
 }

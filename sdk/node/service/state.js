@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: MIT
-/* `this` of a command or a query, its commit, and what a migration needs for removed fields. */
+/* `this` of a command or a query, and its commit. */
 import { printError } from "../errors.js";
-import { own } from "./catalog.js";
-import { TableType } from "./declarations.js";
-import { checkKeys } from "./foreign.js";
-import { FIELD, bytesOf, endOf, tablePrefix } from "./layout.js";
+import { FIELD, bytesOf } from "./layout.js";
 import { Rows, checkValueSize } from "./rows.js";
-import { BINARY, ENDED } from "./store.js";
+import { defaultTextOf } from "./schema.js";
+import { ENDED } from "./store.js";
 import { Index, Table } from "./tables.js";
 import { at, atStored, readStored, writeStored } from "./values.js";
 
@@ -15,7 +13,7 @@ const CALL = Symbol("the call behind `this`");
 
 /* `this` is a proxy, which reads each field from the store on first use. */
 const HANDLER = {
-    get: (target, name) => (name === CALL ? target[CALL] : target[CALL].get(name)),
+    get: (target, name) => target[CALL].get(name),
     set: (target, name, value) => target[CALL].set(name, value),
     has: (target, name) => target[CALL].definition.names.includes(name),
     ownKeys: (target) => target[CALL].definition.names,
@@ -29,9 +27,8 @@ const HANDLER = {
     },
 };
 
-/* One run of a command, a query or a migration. */
+/* One run of a command or a query. */
 export class Call {
-    isMigration = false;
     /* The objects that were read as rows. */
     decoded = new WeakSet();
     /* Checked at the commit, so that a command can swap the values of two rows. */
@@ -65,7 +62,7 @@ export class Call {
             return new Index(this.#rowsOf(indexes.get(name).table), indexes.get(name));
         if (!fields.has(name)) return undefined;
         if (!this.#fields.has(name)) {
-            const stored = this.storedText(fields.get(name));
+            const stored = this.#storedText(fields.get(name));
             const value = atStored(`the stored ${name}`, () =>
                 this.catalog.read(fields.get(name), stored),
             );
@@ -91,8 +88,9 @@ export class Call {
         return true;
     }
 
-    storedText(storedName) {
-        return this.store.get(FIELD + bytesOf(storedName)) ?? this.catalog.defaults.get(storedName);
+    #storedText(storedName) {
+        const text = this.store.get(FIELD + bytesOf(storedName));
+        return text ?? defaultTextOf(this.definition.described[storedName]);
     }
 
     #rowsOf(type) {
@@ -123,7 +121,7 @@ export class Call {
         }
         for (const rows of this.#tables.values()) rows.commit();
         for (const [key, { index, values }] of this.uniqueChecks)
-            index.checkUnique(this.store, key, values);
+            index.maintain(this.store, "", () => index.checkUnique(this.store, key, values));
     }
 
     #warnOfSize(name, size) {
@@ -134,46 +132,4 @@ export class Call {
                 "guide on changing a service shows",
         );
     }
-}
-
-/* Returns the call behind `state`, and whether the removed field is a table. */
-function findRemoved(state, name) {
-    const call = state?.[CALL];
-    if (!call)
-        throw new TypeError(
-            "the first argument must be `this` of a migration. A row still has its removed " +
-                "fields as properties, which `delete` deletes",
-        );
-    const stored = own(call.catalog.schema.fields, name);
-    if (!stored || Object.hasOwn(call.definition.described, name))
-        throw new TypeError(
-            `there is no removed field ${name}. A removed field is one that is stored, but that ` +
-                "`state` no longer has",
-        );
-    return [call, stored.type[0].kind === "table"];
-}
-
-export function removed(state, name) {
-    const [call, isTable] = findRemoved(state, name);
-    if (!isTable)
-        return at(`the removed field ${name}`, () =>
-            call.catalog.read(name, call.storedText(name)),
-        );
-    checkKeys(call.catalog.schema.fields[name], name);
-    const type = new TableType(name, name);
-    type.declared = new Set(call.catalog.rowDefaults.get(name).keys());
-    return new Table(new Rows(type, call, false));
-}
-
-export function deleteRemoved(state, name) {
-    const [{ store, catalog, isMigration }, isTable] = findRemoved(state, name);
-    if (!isMigration)
-        throw new TypeError(
-            "only a migration may call deleteRemoved(), because until then a rollback " +
-                "needs the data",
-        );
-    if (!isTable) return store.delete(FIELD + bytesOf(name));
-    const indexes = catalog.indexesOf.get(name) ?? [];
-    for (const prefix of [tablePrefix(name), ...indexes.map((index) => index.prefix)])
-        for (const [key] of store.scan(prefix, endOf(prefix), BINARY)) store.delete(key);
 }

@@ -30,8 +30,8 @@ function check(status) {
     if (status !== 0) throw new WriteFailed(status);
 }
 
-/* `log` is the number of a replica's log, or 0 if `native` is a sandbox. The library frees the
- * transaction when its callback returns. */
+/* `log` is the number of a replica's log, or 0 if `native` is a sandbox. The number is negative in
+ * a callback of the rollout. The library frees the transaction when its callback returns. */
 export class Store {
     #native;
     #log;
@@ -43,6 +43,10 @@ export class Store {
 
     end() {
         this.#native = undefined;
+    }
+
+    get isOfReplica() {
+        return this.#log !== 0;
     }
 
     get #live() {
@@ -77,8 +81,8 @@ export class Store {
     /* ---- the service core: include/zmqnet_service.h and src/service/core/core.h ---- */
 
     /* Counts the call under this name. Returns 0, or the code with which to refuse the call. */
-    enter(name) {
-        return addon.txnEnter(this.#live, this.#log, name);
+    enter(name, version, since) {
+        return addon.txnEnter(this.#live, this.#log, name, version, since);
     }
 
     isRepeat(key, spelling, isFinal) {
@@ -98,6 +102,19 @@ export class Store {
         const idOrStatus = addon.txnEnqueue(this.#live, this.#log, task, body);
         if (typeof idOrStatus === "number") check(idOrStatus);
         return idOrStatus;
+    }
+
+    /* convert(id, body) returns [name, body], or undefined to discard the item. */
+    migrateWork(name, convert) {
+        check(addon.txnMigrateWork(this.#live, this.#log, name, convert));
+    }
+
+    releaseReplaced() {
+        addon.txnReleaseReplaced(this.#live, this.#log);
+    }
+
+    runUntilCancelled(watchdog, run) {
+        return addon.txnRunUntilCancelled(this.#live, this.#log, watchdog, run);
     }
 
     /* Takes the JSON of a request in src/service/core/requests.h. Returns { code, reply }. */

@@ -8,7 +8,7 @@
  */
 import { Refused } from "../errors.js";
 import { encodePart, endOf, kindOf } from "./layout.js";
-import { MISSING, NotYet } from "./rows.js";
+import { MISSING } from "./rows.js";
 import { Mismatch, at, describe, isPlainObject } from "./values.js";
 
 const BAD_CURSOR = 400;
@@ -225,7 +225,7 @@ class Sorted {
 
     first(...values) {
         // Otherwise the token null would sign a caller in as any user who has no token.
-        if (this.#index?.declaration.unique && values.includes(null))
+        if (this.#index?.isUnique && values.includes(null))
             throw new TypeError(
                 `null does not identify a row of the unique index ${this.#name}, because any ` +
                     "number of rows may have it. Check for null before the search",
@@ -261,10 +261,7 @@ class Sorted {
 
     #base() {
         if (!this.#index) return this.#rows.type.prefix;
-        const stored = this.#rows.call.catalog.indexes.get(this.#index.identity);
-        if (!stored?.isBuilt)
-            throw new NotYet(`the index ${this.#index.name} is still being built`);
-        return stored.prefix;
+        return this.#rows.call.catalog.indexes.get(this.#index.identity).prefix;
     }
 }
 

@@ -8,8 +8,9 @@ import { types } from "node:util";
 import { addon } from "../addon.cjs";
 import { PermanentFailure, Retry, printError } from "../errors.js";
 import { BLOCKING_MS_MAX, TimeoutError, runWithin } from "./deadline.js";
-import { isA, storedArguments, textOf } from "./executor.js";
+import { storedArguments } from "./deferred.js";
 import { NotYet } from "./rows.js";
+import { isA, textOf } from "./values.js";
 import { watchAttempt } from "./watchdog.js";
 
 /* A test that fakes the timers later must not stop the tasks. */
@@ -46,9 +47,9 @@ export function outcomeOfError(error) {
 export const isFailure = ({ result }) => result === FAILED || result === FAILED_FOR_GOOD;
 
 export class Runner {
+    log = []; // the handle and the number of the log, for the addon
     #definition;
     #caller;
-    #log = []; // the handle and the number of the log, for the addon
     #attempts = new Map(); // by their number, until they end or are aborted
     #isYielding = false;
     #onStopped;
@@ -60,23 +61,23 @@ export class Runner {
     }
 
     attach(native, log) {
-        this.#log = [native, log];
+        this.log = [native, log];
     }
 
     startWork() {
-        addon.startWork(...this.#log);
+        addon.startWork(...this.log);
     }
 
     /* The core has orders, or has stopped. */
     wake() {
         if (this.#isYielding) return;
         const end = performance.now() + STARTING_MS;
-        for (let order; (order = addon.takeOrder(...this.#log)); ) {
+        for (let order; (order = addon.takeOrder(...this.log)); ) {
             if (order.kind === START) this.#run(order);
             else this.#abort(order.number, order.kind === TIME_OUT);
             if (performance.now() > end) return this.#yield();
         }
-        if (this.#onStopped && addon.hasStopped(...this.#log)) this.#onStopped();
+        if (this.#onStopped && addon.hasStopped(...this.log)) this.#onStopped();
     }
 
     #yield() {
@@ -89,7 +90,7 @@ export class Runner {
 
     /* From now on no task starts, and a failure does not count. */
     beginStop() {
-        addon.beginStop(...this.#log);
+        addon.beginStop(...this.log);
     }
 
     /* Gives the running attempts a few seconds, and then aborts them. */
@@ -129,7 +130,7 @@ export class Runner {
             if (isA(error, TimeoutError)) context.runInAsyncScope(() => controller.abort(error));
         }
         if (this.#attempts.delete(order.number)) attempt.unwatch?.();
-        addon.finishAttempt(...this.#log, order.number, outcome);
+        addon.finishAttempt(...this.log, order.number, outcome);
     }
 
     /* The core ignores what the function returns after this. */

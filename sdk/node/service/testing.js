@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: MIT
 /* sandbox(): runs a service in the calling thread, for a unit test. */
-import { AUTHORITIES, SERVICE_RULES, checkOptions } from "../arguments.js";
+import * as fs from "node:fs";
+import { dirname } from "node:path";
+import { AUTHORITIES, SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, STATUS, errorOf } from "../errors.js";
 import { tooLarge } from "../explain.js";
 import { bodyOf } from "./calls.js";
-import { readSchema } from "./catalog.js";
 import { Definition } from "./definition.js";
-import { Release, failureOf } from "./deploy.js";
+import { linesOfWorld } from "./exchange.js";
 import { ABORTED, Executor } from "./executor.js";
+import { ImportRequests } from "./loading.js";
 import { describeItem } from "./operator.js";
+import { Release } from "./release.js";
 import { SUCCESS, freshContext, invoke, isFailure, outcomeOfError } from "./tasks.js";
 import { World } from "./world.js";
 
 const START_MS = Date.UTC(2030, 0, 1);
-const MEMBER = "sandbox";
 const ENTRY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 
 const failed = (text, cause) => Object.assign(new Failed(text, STATUS.EREFUSED), { cause });
@@ -22,6 +24,17 @@ function bytesOf(text) {
     const body = Buffer.from(text);
     if (body.length > ENTRY_MAX) throw errorOf(STATUS.ETOOBIG, tooLarge("call", body.length));
     return body;
+}
+
+function save(world, path) {
+    checkRequired({ path });
+    fs.mkdirSync(dirname(path), { recursive: true });
+    const fd = fs.openSync(path, "w");
+    try {
+        for (const line of linesOfWorld(world)) fs.writeFileSync(fd, `${line}\n`);
+    } finally {
+        fs.closeSync(fd);
+    }
 }
 
 /* Runs a generator that yields promises, as an async function would await them. But it returns a
@@ -41,13 +54,19 @@ export class Sandbox {
     #core;
     #lastError;
 
-    constructor(definition, world) {
+    /* `id` takes the place of the id of the definition's release. */
+    constructor(definition, world, id = undefined) {
         if (!(definition instanceof Definition))
             throw new TypeError("a sandbox needs a definition from service()");
         this.#world = world;
-        this.#executor = new Executor(definition, (_name, error) => (this.#lastError = error));
-        this.#core = world.join(definition.functions, this.#executor);
-        this.#deploy();
+        const onFailure = (_name, error) => (this.#lastError = error);
+        this.#executor = new Executor(definition, onFailure);
+        this.#executor.importsOlder = true;
+        const release = new Release(definition, onFailure, { id });
+        this.#core = world.join(definition.functions, this.#executor, release);
+        const { standing, why } = this.#core.deploy();
+        if (standing === "failed") throw failed(why, this.#lastError);
+        if (standing !== "executing") throw errorOf(STATUS.ECONFIG, why);
     }
 
     handle(key = undefined) {
@@ -59,7 +78,8 @@ export class Sandbox {
             advance: (ms = 0, options) => drive(this.#advance(ms, options)),
             work: () => world.items().map(describeItem),
             using: (given) => this.handle(checkOptions(given, ["key"], SERVICE_RULES).key ?? key),
-            upgrade: (definition) => this.#upgrade(definition),
+            upgrade: (definition) => new Sandbox(definition, world).handle(),
+            save: (path) => save(world, path),
         };
         const calls = this.#calls(key);
         // Unlike those of a real handle, these names are not reserved. So a method may hide one.
@@ -69,20 +89,21 @@ export class Sandbox {
         });
     }
 
-    /* For a tool: runs a request of an operator. */
+    /* Runs a request of an operator. */
     administer(request) {
         return this.#resultOf(this.#execute(JSON.stringify(request), AUTHORITIES.operator));
     }
 
     #calls(key, authority = AUTHORITIES.ordinary) {
-        const { commands, queries } = this.#executor.definition;
+        const { definition } = this.#executor;
+        const { commands, queries } = definition;
         const calls = {};
         for (const name of commands.keys())
             calls[name] = (...values) =>
-                this.#resultOf(this.#execute(bodyOf(name, values, key), authority));
+                this.#resultOf(this.#execute(bodyOf(definition, name, values, key), authority));
         for (const name of queries.keys())
             calls[name] = (...values) =>
-                this.#resultOf(this.#core.query(bytesOf(bodyOf(name, values)), authority));
+                this.#resultOf(this.#core.query(bytesOf(bodyOf(definition, name, values)), authority));
         return calls;
     }
 
@@ -136,26 +157,6 @@ export class Sandbox {
         throw failed(`the task ${name}: ${outcome.error}`, cause);
     }
 
-    #upgrade(definition) {
-        try {
-            return new Sandbox(definition, this.#world).handle();
-        } catch (error) {
-            this.#deploy(); // as an operator would roll back
-            throw error;
-        }
-    }
-
-    #deploy() {
-        const release = new Release(this.#executor.definition, MEMBER);
-        let step;
-        while ((step = release.plan(readSchema(this.#world.store), [MEMBER]).step)) {
-            const outcome = this.#execute(this.#executor.entryOf(step));
-            if (outcome.code === CODE_FAILED && step.step === "build")
-                this.#execute(this.#executor.entryOf(failureOf(step, outcome.reply)));
-            else this.#resultOf(outcome);
-        }
-    }
-
     #execute(text, authority = AUTHORITIES.ordinary) {
         return this.#core.execute(bytesOf(text), authority);
     }
@@ -167,6 +168,32 @@ export class Sandbox {
         if (code === CODE_FAILED) throw failed(reply, this.#lastError);
         if (code > 0) throw new Refused(code, reply);
         return JSON.parse(reply);
+    }
+}
+
+/* Loads the lines of a file into a new World. The data keeps the version of the file, and a new
+ * Sandbox on that World then migrates it, or compares its schema. */
+export class WorldLoader {
+    #world = new World(Date.now());
+    #requests = new ImportRequests();
+    #sandbox;
+
+    constructor(definition) {
+        this.#sandbox = new Sandbox(definition, this.#world, "import");
+    }
+
+    add(line) {
+        this.#send(this.#requests.add(line));
+    }
+
+    /* Returns the World. */
+    end() {
+        this.#send(this.#requests.end());
+        return this.#world;
+    }
+
+    #send(requests) {
+        for (const request of requests) while (this.#sandbox.administer(request) === false);
     }
 }
 

@@ -40,6 +40,21 @@ export class Mismatch extends TypeError {
 /* A value has a field that its schema does not know. It may come from a later release. */
 export class UnknownField extends Mismatch {}
 
+/* Anything can be thrown, and `instanceof` itself throws for a revoked proxy. */
+export const isA = (error, type) => !types.isProxy(error) && error instanceof type;
+
+export function textOf(error) {
+    try {
+        if (isA(error, Mismatch)) return error.message;
+        if (!types.isNativeError(error)) return inspect(error);
+        // fetch() says only "fetch failed", and has the error of the network as its cause.
+        const code = typeof error.cause?.code === "string" ? ` (${error.cause.code})` : "";
+        return `${error.name}: ${error.message}${code}`;
+    } catch {
+        return "it has thrown something that cannot be printed";
+    }
+}
+
 /* A short form of any value, for a message. */
 export const show = (value) =>
     inspect(value, { depth: 1, maxArrayLength: 6, maxStringLength: 80, breakLength: Infinity });

@@ -32,24 +32,31 @@ export class World {
         return addon.worldTime(this.#native);
     }
 
+    /* The size of the records, as their limit counts it. */
+    get bytes() {
+        return addon.worldBytes(this.#native);
+    }
+
     /* Adds a release. Its `executor` has the methods execute(), query() and nextTime(). A call of
-     * the result returns { status, code, reply }. */
-    join(functions, executor) {
-        const inStore = (method) => (request) => {
+     * the result returns { status, code, reply }. Only with a Release can it be deployed. */
+    join(functions, executor, described = undefined) {
+        const inStore = (owner, method) => (request) => {
             const store = new Store(this.#native, 0);
             try {
-                return executor[method](request, store);
+                return owner[method](request, store);
             } finally {
                 store.end();
             }
         };
         const handlers = {
-            execute: inStore("execute"),
-            query: inStore("query"),
+            execute: inStore(executor, "execute"),
+            query: inStore(executor, "query"),
+            rollout: inStore(described, "run"),
             nextTime: (question) => executor.nextTime(question),
         };
-        const release = [addon.joinWorld(this.#native, functions), handlers];
+        const release = [addon.joinWorld(this.#native, functions, described?.options), handlers];
         return {
+            deploy: () => addon.sandboxDeploy(...release),
             execute: (body, authority) => addon.sandboxCall(...release, body, authority, true),
             query: (body, authority) => addon.sandboxCall(...release, body, authority, false),
             advance: (endUs) => addon.sandboxAdvance(...release, endUs),
@@ -61,7 +68,7 @@ export class World {
     #ask(request) {
         this.#reader ??= this.join([], { query: ({ body }, store) => store.request(body) });
         const body = Buffer.from(JSON.stringify(request));
-        const { status, reply } = this.#reader.query(body, AUTHORITIES.ordinary);
+        const { status, reply } = this.#reader.query(body, AUTHORITIES.operator);
         if (status !== 0) throw errorOf(status);
         return JSON.parse(reply);
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
-import { Failed, Refused, Service, context, index, open, removed, service, table } from "zmqnet";
+import { Failed, Refused, Service, context, index, open, rehearse, service, table } from "zmqnet";
 import { PermanentFailure, Retry, Task, cancelTimer, enqueue, openAll, setTimer } from "zmqnet";
-import { sandbox } from "zmqnet/testing";
+import { checkUpgrades, sandbox } from "zmqnet/testing";
 import { z } from "zod";
 
 interface Order {
@@ -41,10 +41,13 @@ const Shop = service({
         },
     },
     migrations: {
-        2() {
+        2(data) {
+            data.dropTable("old");
+            // @ts-expect-error: a migration does not see the state of this release
             this.stock.clear();
         },
     },
+    since: { sell: 2 },
 });
 
 await using shop: Service<typeof Shop> = await open(Shop, { name: "alpha" });
@@ -161,8 +164,13 @@ const Jobs = service({
         },
     },
     migrations: {
-        2() {
-            for (const note of removed<string[]>(this, "log")) this.notes.set([0, note], note);
+        2(data) {
+            for (const note of data.fields.get<string[]>("log") ?? [])
+                data.table("notes").set([0, note], note);
+            data.table<number, { n: string }>("jobs").update(({ n }) => ({ n: Number(n) }));
+            // @ts-expect-error: the converter must return the row
+            data.table("jobs").update((row) => void row.n++);
+            data.work("submit").discard(({ n }) => n > 0);
         },
     },
     storedAs: { lastId: "counter" },
@@ -172,6 +180,9 @@ const jobs = sandbox(Jobs, { time: new Date() });
 jobs.using({ key: "k" }).submit({}).toFixed();
 jobs.page({ cursor: null }).items[0].toFixed();
 jobs.advance(1000);
+jobs.save("releases/1.json");
+checkUpgrades(Jobs, "releases");
+(await rehearse(Jobs, "jobs.data")).pause.toFixed();
 jobs.upgrade(Shop).sell({ item: "tea", n: 1 }).toFixed();
 // @ts-expect-error: the schema wants a number
 jobs.submit({ priority: "1" });

@@ -7,7 +7,7 @@ import * as fs from "node:fs";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
-import { Refused, context, deleteRemoved, index, removed, service, table } from "zmqnet";
+import { Refused, index, service, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 import { importInternal } from "./support/scratch.mjs";
 import { command, define, fails, look, rows, withTable } from "./support/scripted.mjs";
@@ -254,7 +254,7 @@ test("a rollback preserves what it does not know", () => {
     const Old = withTable({}, () => ({ n: 0 }));
     const New = (b) =>
         withTable({ defaults: { b, note: undefined } }, (t) => ({
-            n: 7,
+            n: 0,
             u: table(),
             byB: index(t, ["b", "a"]),
         }));
@@ -282,7 +282,8 @@ test("a rollback preserves what it does not know", () => {
         [expected, [1, 2, 4, 0, 5]],
     );
     command(next.upgrade(Old), (s) => (s.t.get(0).a = 60));
-    const again = old.upgrade(New("edited"));
+    assert.throws(() => old.upgrade(New("edited")), /has changed from "none" to "edited"/);
+    const again = old.upgrade(New("none"));
     assert.deepEqual(
         look(again, (s) => [s.n, s.u.get(1), [...s.byB.range("none").keys()]]),
         [0, 2, [5, 0]],
@@ -318,15 +319,11 @@ test("a rollback preserves what it does not know", () => {
     );
 });
 
-test("a field gets a default only while it has no index", () => {
+test("a field that is indexed gets a default", () => {
     const release = (defaults) => withTable({ defaults }, (t) => ({ i: index(t, ["p"]) }));
     const old = sandbox(release());
     command(old, (s) => s.t.set(0, {}).set(1, {}).set(2, { p: 5 }));
-    assert.throws(
-        () => old.upgrade(release({ p: 7 })),
-        /t\[\].p cannot get a default while it is indexed/,
-    );
-    const next = old.upgrade(withTable({ defaults: { p: 7 } })).upgrade(release({ p: 7 }));
+    const next = old.upgrade(release({ p: 7 }));
     assert.deepEqual(
         look(next, (s) => [...s.i.all().keys()]),
         [2, 0, 1],
@@ -336,66 +333,6 @@ test("a field gets a default only while it has no index", () => {
     assert.equal(
         command(next, (s) => (s.t.clear(), s.i.all().size)),
         0,
-    );
-});
-
-test("a migration is one transaction", () => {
-    const Old = withTable({}, () => ({ log: [], old: table() }));
-    const New = (parse) =>
-        withTable({ defaults: { cents: 0 } }, () => ({ notes: table() }), {
-            migrations: {
-                2() {
-                    [...removed(this, "log"), ...removed(this, "old").values()].forEach((note, i) =>
-                        this.notes.set(i, note),
-                    );
-                    for (const name of ["log", "old"]) deleteRemoved(this, name);
-                    for (const row of this.t.values()) {
-                        row.cents = parse(row.price);
-                        delete row.price;
-                    }
-                },
-            },
-        });
-    const old = sandbox(Old);
-    command(
-        old,
-        (s) => (
-            s.t.set(0, { price: "15" }).set(1, { price: "n/a" }), s.log.push("a"), s.old.set(1, "b")
-        ),
-    );
-    fails(
-        () => old.upgrade(New((price) => Number(BigInt(price)))),
-        /migration 2 has failed, and nothing was changed: SyntaxError/,
-    );
-    assert.deepEqual(
-        [rows(old), look(old, (s) => [s.log, s.old.size])],
-        [{ 0: { price: "15" }, 1: { price: "n/a" } }, [["a"], 1]],
-    );
-    fails(
-        () => command(old.upgrade(withTable()), (s) => deleteRemoved(s, "log")),
-        /only a migration/,
-    );
-
-    const Corrected = New((price) => Number(price) || 9),
-        next = old.upgrade(Corrected).upgrade(Corrected);
-    assert.deepEqual(rows(next), { 0: { cents: 15 }, 1: { cents: 9 } });
-    assert.deepEqual(
-        look(next, (s) => [
-            [...s.notes.values()],
-            removed(s, "log"),
-            removed(s, "old").size,
-            context().version,
-        ]),
-        [["a", "b"], [], 0, 2],
-    );
-    assert.throws(() => next.upgrade(Old), /has been migrated to version 2/);
-    assert.throws(
-        () => sandbox(Old).upgrade(withTable({}, () => ({}), { migrations: { 3() {} } })),
-        /does not have migration 2/,
-    );
-    assert.equal(
-        look(sandbox(Corrected), () => context().version),
-        2,
     );
 });
 

@@ -85,7 +85,7 @@ test("a service without any setup serves commands, queries and watches", async (
     const [a, b] = [await s.draw(), await s.draw()];
     assert.equal(new Set([...a.numbers, ...b.numbers].filter((x) => x >= 0 && x < 1)).size, 4);
     assert.match(a.id, /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
-    assert.ok(a.id !== b.id && a.token[1] < b.token[1] && a.version === 1 && a.time > 1e12);
+    assert.ok(a.id !== b.id && a.token[1] < b.token[1] && a.time > 1e12);
 
     let runs = 0;
     await new Promise((resolve) =>

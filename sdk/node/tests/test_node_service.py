@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""sdk/node/service: typed services, in real processes. 
+"""sdk/node/service: typed services, in real processes.
 
-service.test.mjs has what needs only one process, sandbox.test.mjs what needs no log, and
-test_node_types.py the types.
+service.test.mjs has what needs only one process, sandbox.test.mjs what needs no log,
+test_node_upgrades.py the migrations, and test_node_types.py the types.
 """
 
 import pytest
@@ -10,7 +10,6 @@ import pytest
 from support import nodejs, python
 from support.mesh import Mesh
 from support.wait import holds_for, wait_until
-from support.web import Web
 
 pytestmark = nodejs.unsanitized
 
@@ -181,12 +180,7 @@ def test_a_rolling_deploy_migrates_once_and_loses_no_call():
             workers[name] = nodejs.member(mesh, name, "shop(2)").opened()
             everyone.append(workers[name])
             caller.wait_for_load()
-            if name == "alpha":  # a new query works at once, and the old release can come back
-                assert caller("s.news()")[1] is None
-                workers[name].proc.kill()
-                nodejs.member(mesh, name).opened().stop()
-                workers[name] = nodejs.member(mesh, name, "shop(2)").opened()
-        assert caller("s.news()")[1] is not None
+            assert caller("s.news()")[1] is not None  # the first replica has migrated the data
         caller.wait_for_load()
         results = caller("stopLoad()")
         assert_once_each(results, caller("s.left(tea)"))
@@ -202,52 +196,6 @@ def test_a_rolling_deploy_migrates_once_and_loses_no_call():
             for worker in everyone
             for line in worker.proc.err.matching("differ|diverg|has failed")
         ]
-
-
-@pytest.mark.slow
-@pytest.mark.limit(120)
-def test_a_replica_is_not_ready_until_its_migration_has_committed():
-    held = "shop(2, { migrations: { 2() { fs.writeFileSync('hold', ''); while (fs.existsSync('hold')); } } })"
-    with Mesh(1, run=0) as mesh:
-        web = Web(mesh)
-        nodejs.member(mesh, "alpha").opened().stop()
-        nodejs.Worker(
-            mesh, held, name="alpha", dataDir="alpha", http=f"localhost:{web.port['alpha']}"
-        )
-        wait_until((mesh.dir / "hold").exists, 30, "the migration runs")
-        holds_for(lambda: web.get("alpha", "/readyz").code == 503, 0.5, "alpha is not ready")
-        (mesh.dir / "hold").unlink()
-        wait_until(lambda: web.get("alpha", "/readyz").code == 200, 30, "alpha is ready")
-
-
-@pytest.mark.slow
-@pytest.mark.limit(180)
-def test_a_migration_that_throws_changes_nothing_and_is_reported():
-    with Mesh(3, run=0) as mesh:
-        workers = {name: nodejs.member(mesh, name) for name in mesh.names}
-        [worker.opened() for worker in workers.values()][0]("s.add(oneTea)")
-
-        def deploy(definition, *names):
-            for name in names:
-                workers[name].proc.kill()
-                workers[name] = nodejs.member(mesh, name, definition).opened()
-
-        broken = "shop(2, { migrations: { 2() { this.stock.clear(); this.stock.size; throw new RangeError('n/a'); } } })"
-        deploy(broken, *mesh.names)
-        for done in mesh.zmqnet("status"), mesh.zmqnet("wait", "--log", "-t", "3s"):
-            assert (
-                done.code != 0
-                and "migration 2 has failed, and nothing was changed: RangeError: n/a"
-                in done.out + done.err
-            ), done
-        assert workers["alpha"]("s.add(oneTea)") == 2
-        deploy("shop()", "bravo")
-        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
-        deploy("shop(2)", *mesh.names)
-        assert (
-            workers["alpha"]("s.news()") == [0, 2]
-            and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
-        )
 
 
 # ---- other languages ----
@@ -312,15 +260,6 @@ def test_python_and_node_call_each_others_services(server):
         )
         assert mesh.zmqnet("query", '{"call": "left", "args": {"item": "té"}}').json == 5
         assert node("s.watch.left({ item: 'té' }).next()")["value"] == 5
-
-
-@pytest.mark.slow
-def test_an_older_program_is_refused_without_the_record_of_the_schema():
-    with Mesh(3, run=0) as mesh:
-        workers = [nodejs.member(mesh, name, "shop(2)") for name in mesh.names]
-        [worker.opened() for worker in workers][0].stop()
-        (mesh.dir / "alpha/replica.json").unlink()
-        assert "has been migrated to version 2" in nodejs.member(mesh, "alpha").refusal()
 
 
 PYTHON_JOBS = """

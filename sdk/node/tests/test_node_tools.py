@@ -122,6 +122,20 @@ def test_an_import_restores_what_was_exported(mesh):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
+def test_an_older_export_is_migrated_before_it_is_imported(mesh):
+    fill(mesh)
+    tool(mesh, "export", "./app.mjs:App", "all.jsonl")
+    done = tool(mesh, "import", "app.mjs:Broken", "all.jsonl", "--data", "new", code=1)
+    assert "Nothing was imported" in done.err and not (mesh.dir / "new").exists()
+    tool(mesh, "import", "app.mjs:Next", "all.jsonl", "--data", "new")
+
+    ready(mesh.spawn("node", "app.mjs", "old"))
+    done = tool(mesh, "import", "app.mjs:Next", "all.jsonl", "--data", "old", code=1)
+    assert "the file has version 2, but App has version 1" in done.err
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
 def test_an_invalid_file_changes_nothing(mesh):
     def row(key, value, table="users"):
         return json.dumps({"type": "row", "table": table, "key": key, "value": value}).encode()
@@ -185,9 +199,12 @@ def test_an_import_fills_in_defaults_and_a_child_of_the_module_opens_nothing(mes
 @pytest.mark.slow
 def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
     fill(mesh)
-    assert "migration 2 has succeeded" in tool(mesh, "rehearse", "app.mjs:Next", "last.backup").out
+    for source in "last.backup", "first":
+        out = tool(mesh, "rehearse", "app.mjs:Next", source).out
+        for part in "migration 2 has succeeded", "pause: ", "peak memory: ", "final size: ":
+            assert part in out
     done = tool(mesh, "rehearse", "app.mjs:Broken", "last.backup", code=1)
-    assert "the deploy would fail: migration 2 has failed" in done.err and "app.mjs:" in done.err
+    assert "the deploy would fail" in done.err and "TypeError" in done.err and "app.mjs:" in done.err
     done = tool(mesh, "rehearse", "app.mjs:Unfit", "last.backup", code=1)
     assert (
         'users["é"].age is not valid' in done.out

@@ -6,7 +6,6 @@
  *
  *     usage     the command line
  *     data      the subcommands export, import and rehearse
- *     copies    a copy of a service's state in this process
  *     target    the service that a subcommand names
  *     output    standard output, and reports of progress
  */

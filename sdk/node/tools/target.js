@@ -43,6 +43,10 @@ export class Target {
         this.name = this.#hosted[position].program;
     }
 
+    get recordsBytesMax() {
+        return this.#hosted.find(({ program }) => program === this.name).recordsBytesMax;
+    }
+
     get settings() {
         return settingsOf(this.#hosted, { ...this.options, replica: false });
     }

@@ -40,12 +40,13 @@ const SUBCOMMANDS = {
     rehearse: {
         run: ["data.js", "rehearse"],
         needsModule: true,
-        operands: ["backup"],
+        operands: ["source"],
         options: ["program"],
-        text: "Try a release and its migrations on a backup.",
+        text: "Try a release and its migrations on a copy of the data.",
         more:
-            "It works on a copy in memory, and exits with 1 if the release does not fit the " +
-            "data.",
+            "SOURCE is a backup, an export, or the directory of a running replica. It reports " +
+            "the pause, the peak memory and the final size, and exits with 1 if the release " +
+            "does not fit the data.",
     },
 };
 

@@ -28,8 +28,8 @@ await zmqnet.open(
             };
         },
         migrations: {
-            2() {
-                this.lastId += 100;
+            2(data) {
+                data.fields.set("lastId", data.fields.get("lastId") + 100);
             },
         },
         commands: {

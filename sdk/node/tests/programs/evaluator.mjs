@@ -7,9 +7,10 @@ import { createInterface } from "node:readline";
 import * as zmqnet from "zmqnet";
 import { open, service } from "zmqnet";
 import { chains } from "../support/chains.mjs";
+import { bank, countAttempt, hold, orders } from "../support/releases.mjs";
 import { oneTea, shop, tea } from "../support/shop.mjs";
 
-let s, load;
+let s, all, load;
 const leaderships = [],
     watched = [];
 function startLoad() {

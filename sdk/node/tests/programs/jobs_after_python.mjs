@@ -9,7 +9,7 @@ const s = await open(
     service({
         name: "Jobs",
         state() {
-            const jobs = table();
+            const jobs = table({ defaults: { priority: 5 } });
             return { last_id: 0, jobs, byUrgency: index(jobs, ["state", "-priority"]) };
         },
         commands: {
@@ -21,11 +21,15 @@ const s = await open(
     }),
     { timeout: 60000 },
 );
+async function indexIds() {
+    const { indexes } = JSON.parse((await s.client.read('{"schema": null}')).reply);
+    return indexes.map(({ id }) => id);
+}
 assert.deepEqual(
     [await s.using({ key: "k" }).submit({ priority: 10 }), await s.submit({ priority: 2 })],
     [[1], [1, 3, 2]],
 );
-assert.equal(JSON.parse((await s.client.read('{"schema": null}')).reply).last_index_id, 1);
+assert.deepEqual(await indexIds(), [1], "the index of Python has the same declaration");
 await s.close();
 
 console.log("the end");

@@ -43,8 +43,8 @@ fails(() => look(box, (s) => s.n++), /a query cannot assign to n/);
 fails(() => look(box, (s) => s.t.delete(1)), /t is read-only/);
 fails(() => look(box, () => context().time), /a query has no time/);
 assert.deepEqual(
-    look(box, (s) => [s.n, s.t.size, s.i.all().size, Object.keys(s), context().version]),
-    [0, 0, 0, ["t", "n", "i"], 1],
+    look(box, (s) => [s.n, s.t.size, s.i.all().size, Object.keys(s)]),
+    [0, 0, 0, ["t", "n", "i"]],
 );
 assert.throws(context, /zmqnet\/testing/);
 box.advance(250);

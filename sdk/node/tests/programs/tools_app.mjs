@@ -69,8 +69,8 @@ const define = (more, schema = User) =>
     });
 export const Next = define({
     migrations: {
-        2() {
-            this.byName.first("ada").name = "Ada";
+        2(data) {
+            data.table("users").update((user) => ({ ...user, name: "Ada" }));
         },
     },
 });

@@ -42,8 +42,9 @@ export const shop = (release = 1, { fields, commands, queries, migrations, name 
             migrations ??
             (release >= 2
                 ? {
-                      2() {
-                          [this.calls, this.opened] = [0, this.stock.get("tea")];
+                      2(data) {
+                          const opened = data.table("stock").get("tea") ?? null;
+                          data.fields.set("calls", 0).set("opened", opened);
                       },
                   }
                 : {}),

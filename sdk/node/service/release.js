@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: MIT
+/* A definition as the service core's rollout sees it: src/service/core/release.h. The core decides
+ * when each callback runs. */
+import { types } from "node:util";
+import { CODE_FAILED, MeshError, Refused, STATUS } from "../errors.js";
+import { StoredIndex } from "./catalog.js";
+import { abandonContext, withContext } from "./context.js";
+import { runUntilCancelled } from "./deadline.js";
+import { Attempt, StoredData } from "./migration.js";
+import { FORMAT, checkFormat, compare, readSchema } from "./schema.js";
+import { WriteFailed } from "./store.js";
+import { validate } from "./validation.js";
+import { Mismatch, isA, textOf } from "./values.js";
+
+function refuseThis(_target, name) {
+    throw new TypeError(
+        `a migration cannot use this.${String(name)}, because it sees only what is stored, and ` +
+            "not the state of this release. Use its argument, as in " +
+            '2(data) { data.table("orders").update((row) => ...) }',
+    );
+}
+
+const NO_THIS = new Proxy({}, { get: refuseThis, set: refuseThis });
+
+/* Whether the error is about the stored data, so that its stack would not help. */
+const isAboutData = (error) =>
+    isA(error, Mismatch) ||
+    isA(error, Refused) ||
+    (isA(error, MeshError) && error.status === STATUS.ECONFIG);
+
+export class Release {
+    /* For addon/core.c. */
+    options;
+    #definition;
+    #onFailure;
+    #attempt; // from the first migration to the validation
+
+    /* onFailure(name, error) gets each unexpected exception. The replica runs all of `services`. */
+    constructor(definition, onFailure, { services = [], isPaused, upgradeBackup, id } = {}) {
+        this.#definition = definition;
+        this.#onFailure = onFailure;
+        const { version, migrations, queries, indexes, code } = definition;
+        const declarations = new Set(Array.from(indexes.values(), (index) => index.identity));
+        const info = { queries: [...queries.keys()], services, paused: isPaused ? 1 : 0 };
+        this.options = {
+            version,
+            oldestVersion: version - migrations.size,
+            id: Buffer.from(id ?? code.hash.slice(0, 16)),
+            info: Buffer.from(JSON.stringify(info)),
+            indexes: Array.from(declarations, (text) => Buffer.from(text)),
+            skipsBackup: upgradeBackup === false,
+        };
+    }
+
+    /* Runs the callback `job.name`. Returns { code, reply }. */
+    run(job, store) {
+        const outcome = runUntilCancelled(store, () => {
+            try {
+                return { code: 0, reply: this.#dispatch(job, store) };
+            } catch (error) {
+                return this.#failure(job, error);
+            }
+        });
+        if (!outcome) abandonContext();
+        if (outcome?.code !== 0 && job.name !== "buildIndex") this.#attempt = undefined;
+        return outcome ?? { code: CODE_FAILED, reply: "it was interrupted" };
+    }
+
+    #dispatch(job, store) {
+        if (job.name === "compare") return compare(this.#definition, store);
+        if (job.name === "migrate") return this.#migrate(job.number, store);
+        if (job.name === "validate")
+            return validate(this.#definition, Object.assign(this.#attempt, { store }));
+        const index = new StoredIndex({ id: job.number, declaration: String(job.declaration) });
+        return Buffer.from(index.build(store, job.cursor.toString("latin1")), "latin1");
+    }
+
+    #migrate(version, store) {
+        const definition = this.#definition;
+        const schema = readSchema(store) ?? { format: FORMAT, version: version - 1, fields: {} };
+        checkFormat(definition.name, schema);
+        if (version === schema.version + 1 || !this.#attempt) this.#attempt = new Attempt(schema);
+        this.#attempt.store = store;
+        const call = { definition, store, isMigration: true };
+        const result = withContext(call, { timeUs: 1000 * Date.now() }, () =>
+            definition.migrations.get(version).call(NO_THIS, new StoredData(this.#attempt)),
+        );
+        if (!types.isPromise(result)) return "";
+        result.catch(() => {});
+        throw new TypeError("it has returned a promise, but a migration cannot wait");
+    }
+
+    #failure(job, error) {
+        if (isA(error, WriteFailed)) return { code: error.status, reply: error.message };
+        if (job.name === "migrate") {
+            this.#onFailure(`migration ${job.number}`, error);
+            const record = this.#attempt?.culpritOf(error);
+            return { code: CODE_FAILED, reply: textOf(error) + (record ? ` (at ${record})` : "") };
+        }
+        if (!isAboutData(error)) this.#onFailure(`the step ${job.name} of the upgrade`, error);
+        const text = isAboutData(error) ? error.message : textOf(error);
+        return { code: CODE_FAILED, reply: text };
+    }
+}

@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: MIT
+/* rehearse() and checkUpgrades(): try a release on a copy of older data, in this process. */
+import { AssertionError } from "node:assert";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { addon } from "../addon.cjs";
+import { SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
+import { MeshError, STATUS, errorOf } from "../errors.js";
+import { Client } from "../nodes.js";
+import { readBackup } from "./backups.js";
+import { Catalog } from "./catalog.js";
+import { Definition } from "./definition.js";
+import { servicesIn } from "./election.js";
+import { rangeOf, splitRow } from "./layout.js";
+import { linesOfFile } from "./loading.js";
+import { Rows } from "./rows.js";
+import { changedDefaults, findAbsent, own, pathOf, readSchema, rowFieldsOf } from "./schema.js";
+import { Sandbox, WorldLoader } from "./testing.js";
+import { invalidRows, invalidWork, storedFieldNames, storedTableNames } from "./validation.js";
+import { isPlainObject, tryValidate } from "./values.js";
+
+const PROBLEMS_MAX = 10;
+
+function checkDefinition(definition, caller) {
+    if (!(definition instanceof Definition))
+        throw new TypeError(`${caller}() needs a definition from service()`);
+}
+
+function loadExport(definition, path) {
+    const loader = new WorldLoader(definition);
+    for (const line of linesOfFile(path)) loader.add(line);
+    return loader.end();
+}
+
+/* What a release that has started would still fail at. Without a migration, nothing has checked the
+ * rows and the stored work. */
+function* problemsOf(world, definition) {
+    const catalog = new Catalog(readSchema(world.store));
+    for (const type of definition.tables.values())
+        for (const { message } of invalidRows(world.store, catalog, type)) yield message;
+    const items = world.items();
+    yield* invalidWork(items, definition);
+    const missing = new Map();
+    for (const { kind, call: name } of items) {
+        // A release may simply drop a periodic command.
+        if (kind === "periodic" || definition.canRun(kind, name)) continue;
+        const key = `${name}, so its ${kind}s would wait`;
+        missing.set(key, (missing.get(key) ?? 0) + 1);
+    }
+    for (const [text, n] of missing) yield `this release does not have ${text} (${n} are stored)`;
+}
+
+/* Returns the first problems, and a sentence with the number of the others. */
+function summarize(problems) {
+    const first = [];
+    let n = 0;
+    for (const problem of problems) if (++n <= PROBLEMS_MAX) first.push(problem);
+    return n > PROBLEMS_MAX ? [...first, `and ${n - PROBLEMS_MAX} more problems`] : first;
+}
+
+/* ---- rehearse() ---- */
+
+function isExport(path) {
+    const start = Buffer.alloc(1);
+    const fd = fs.openSync(path, "r");
+    try {
+        fs.readSync(fd, start);
+    } finally {
+        fs.closeSync(fd);
+    }
+    return start.toString() === "{";
+}
+
+async function copyRunning(dataDir, program) {
+    let client;
+    try {
+        client = new Client(null, { dataDir, log: program });
+    } catch (error) {
+        if (error.status !== STATUS.ENEVERSENT) throw error;
+        throw errorOf(
+            STATUS.ECONFIG,
+            `no replica is running in ${dataDir}. Rehearse before you stop the installed ` +
+                "release, or pass one of its backups",
+        );
+    }
+    const directory = fs.mkdtempSync(join(tmpdir(), "zmqnet-"));
+    try {
+        await client.backup(join(directory, "backup"));
+        return readBackup(join(directory, "backup"), program);
+    } finally {
+        fs.rmSync(directory, { recursive: true, force: true });
+        await client.close();
+    }
+}
+
+/* Returns a World with the data of a backup, an export, or the replica in a directory. */
+export async function copyOf(definition, source, program) {
+    const stat = fs.statSync(source, { throwIfNoEntry: false });
+    if (stat?.isDirectory()) return copyRunning(source, program);
+    return stat && isExport(source) ? loadExport(definition, source) : readBackup(source, program);
+}
+
+/* `servicesN` services share the memory, unless they have their own limits. */
+export function rehearseOn(world, definition, limitBytes = undefined, servicesN = 1) {
+    limitBytes ??= Math.floor(addon.defaultRecordsLimit() / servicesN);
+    const [{ version }, bytesBefore] = [readSchema(world.store), world.bytes];
+    const startedAt = performance.now();
+    new Sandbox(definition, world);
+    const duration = performance.now() - startedAt;
+    const finalBytes = world.bytes;
+    return {
+        fromVersion: version,
+        toVersion: definition.version,
+        // Without a migration, the previous release serves while the new indexes are built.
+        pause: version < definition.version ? duration : 0,
+        peakMemoryBytes: 1024 * process.resourceUsage().maxRSS,
+        finalBytes,
+        limitBytes,
+        fits: finalBytes <= Math.max(limitBytes, bytesBefore),
+        problems: summarize(problemsOf(world, definition)),
+    };
+}
+
+export async function rehearse(definition, source, given) {
+    checkDefinition(definition, "rehearse");
+    checkRequired({ path: source });
+    const options = checkOptions(given, ["program", "recordsBytesMax"], SERVICE_RULES);
+    const world = await copyOf(definition, source, options.program || definition.name);
+    const servicesN = Math.max(1, servicesIn(source).length);
+    return rehearseOn(world, definition, options.recordsBytesMax, servicesN);
+}
+
+/* ---- checkUpgrades() ---- */
+
+/* Stored data that the release would ignore, as after a rename without `storedAs`. */
+function* unknownData({ store }, definition) {
+    const schema = readSchema(store);
+    const advice = "If it was renamed, use `storedAs`. Otherwise delete it in a migration";
+    for (const name of [...storedFieldNames(store), ...storedTableNames(store)])
+        if (!own(definition.described, name)) yield `${name} is stored, but unknown. ${advice}`;
+    for (const type of definition.tables.values())
+        for (const name of unknownRowFields(store, schema, type))
+            yield `${pathOf({ table: type.storedName, name })} is stored, but unknown. ${advice}`;
+}
+
+/* Only a schema says which fields a row has. Without one, these are the fields that an earlier
+ * release has listed in `defaults`. */
+function unknownRowFields(store, schema, type) {
+    const rows = new Rows(type, { catalog: new Catalog(schema) }, false);
+    const listed = rowFieldsOf(schema.fields[type.storedName]);
+    const unknown = new Set();
+    for (const [key, record] of store.scan(...rangeOf(type.prefix))) {
+        const stored = JSON.parse(splitRow(record)[1]);
+        if (!isPlainObject(stored)) continue;
+        const row = type.schema && rows.valueOf(rows.at(key.slice(type.prefix.length), record));
+        const { value: known } = type.schema ? tryValidate(type.schema, row) : {};
+        for (const name of Object.keys(stored)) {
+            const isKnown = isPlainObject(known)
+                ? Object.hasOwn(known, type.renames.get(name) ?? name)
+                : !own(listed, name);
+            if (!isKnown && !type.declared.has(name)) unknown.add(name);
+        }
+    }
+    return unknown;
+}
+
+/* A customer who installs `other` in between reads its default for an absent field. The data of a
+ * customer who skips it has no trace of that default, so no replica could refuse the change. */
+function* skippedDefaults(saved, others, definition) {
+    for (const other of others) {
+        if (other === saved || !(other.schema?.version >= saved.schema.version)) continue;
+        for (const change of changedDefaults(other.schema.fields, definition.described)) {
+            const record = findAbsent(saved.world.store, change);
+            if (record)
+                yield `the default of ${pathOf(change)} is ${change.before} in ${other.file}, ` +
+                    `but ${change.after} now, so the value of ${record} depends on whether that ` +
+                    "release was skipped. Keep the old default, or store the value in a migration";
+        }
+    }
+}
+
+export function checkUpgrades(definition, directory) {
+    checkDefinition(definition, "checkUpgrades");
+    checkRequired({ dir: directory });
+    const files = fs.existsSync(directory) ? fs.readdirSync(directory).sort() : [];
+    const all = files.filter((file) => /\.jsonl?$/.test(file)).map((file) => ({ file }));
+    if (all.length === 0)
+        throw new AssertionError({
+            message:
+                `${directory} has no saved release, so nothing was checked. For each release, ` +
+                `fill a sandbox, and call its save("${join(directory, "VERSION.json")}")`,
+        });
+
+    for (const saved of all) {
+        try {
+            const world = loadExport(definition, join(directory, saved.file));
+            saved.schema = readSchema(world.store);
+            new Sandbox(definition, world);
+            saved.world = world;
+        } catch (error) {
+            if (!(error instanceof MeshError)) throw error;
+            saved.error = error;
+        }
+    }
+    const lines = all.flatMap((saved) => {
+        const problems = saved.error
+            ? [saved.error.message]
+            : [
+                  ...skippedDefaults(saved, all, definition),
+                  ...summarize(problemsOf(saved.world, definition)),
+                  ...unknownData(saved.world, definition),
+              ];
+        return problems.map((problem) => `\n  ${saved.file}: ${problem}`);
+    });
+    if (lines.length === 0) return;
+    const message = `${definition.name} cannot upgrade every saved release:${lines.join("")}`;
+    const cause = all.find(({ error }) => error?.cause)?.error.cause;
+    throw Object.assign(new AssertionError({ message }), cause && { cause });
+}
