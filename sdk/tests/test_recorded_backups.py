@@ -139,7 +139,13 @@ class Jobs:
     def skip_ids(data: zmqnet.StoredData) -> None:
         data.fields["last_id"] += 100
 
-    @zmqnet.command
+    if os.environ.get("JOBS_UPGRADED"):
+        @zmqnet.migration(3)
+        def shout(data: zmqnet.StoredData) -> None:
+            data.table("jobs").update(lambda job: {**job, "title": job["title"].upper()})
+            data.work("ring").update(lambda args: {"name": args["name"].upper()})
+
+    @zmqnet.command(**({"since": 3} if os.environ.get("JOBS_UPGRADED") else {}))
     def submit(self, title: str, priority: int, year: int = 2030) -> int:
         if priority < 0:
             raise zmqnet.Refused(403, f"refused after job {self.last_id}")
@@ -236,9 +242,10 @@ class Jobs(Services):
             **variables,
         )
 
-    def call(self, command, key=None, **args):
+    def call(self, command, key=None, version=None, **args):
         """Returns the result, or the code and the text of a refusal."""
         request = {"call": command, "args": args} | ({"key": key} if key else {})
+        request |= {"version": version} if version else {}
         try:
             return self.append(request, log="Jobs")
         except self._package.Refused as refusal:
@@ -316,6 +323,16 @@ def test_a_service_keeps_its_timers_and_tasks(jobs):
     assert [(name, item["due"][:13]) for name, item in jobs.work().items()] == [
         ("daily", "2026-01-03T00")
     ]
+
+
+def test_a_later_release_migrates_the_backup(jobs):
+    jobs.restore(ZMQNET_PAUSED="1", JOBS_UPGRADED="1")
+    assert jobs.query("describe", id=1) == f"THÉ 2030 {2**70 + 1} 00ff a,b"
+    assert jobs.query("indexed") == [[2, 3, 1], [3, 2, 1]]
+    assert {"DUE TIMER", "SUSPENDED TIMER", "new task"} <= jobs.work().keys()
+    assert jobs.call("submit", key="accepted", version=3, title="thé", priority=10)[0] == 410
+    # The id shows that migration 2 has not run again.
+    assert jobs.call("submit", version=3, title="thé", priority=10) == 4
 
 
 @pytest.mark.parametrize("as_copy", [False, True])

@@ -72,7 +72,6 @@ def test_a_malformed_call_is_refused_and_does_not_use_up_its_key(driver):
     driver.start(SHOP).ready()
     call = {"call": "command", "args": {"program": json.dumps(ADD)}}
     schema = driver.raw("read", {"schema": None})
-    step = {"step": "announce", "revision": schema["revision"], "schema": {**schema, "version": 9}}
 
     def check(kind, body, code, text):
         error = error_of(driver.raw, kind, body)
@@ -87,8 +86,7 @@ def test_a_malformed_call_is_refused_and_does_not_use_up_its_key(driver):
         {"call": "unknown", "args": []},
         b'{"call": "command", "args": {"program": NaN}}',
         *({"schema": 1}, {"schema": {}}, {"schema": None, "more": 1}),
-        *(step, *({**step, "secret": secret} for secret in ("", "0" * 32, {}))),
-        {"step": "migrate", "revision": "", "secret": ""},
+        *({**call, name: n} for name in ("version", "since") for n in ("2", -1, 1.5, 2**32, None)),
     ]:
         for kind in "append", "read":
             check(kind, body, 400, FORM)

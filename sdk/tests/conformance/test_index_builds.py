@@ -109,26 +109,24 @@ class Cluster:
 
         return wait_until(answer, 60, "the schema")
 
-    def _permit(self, revision):
-        (self._mesh.dir / "gate.new").write_text(revision)
+    def _permit(self, cursor):
+        (self._mesh.dir / "gate.new").write_text(cursor)
         (self._mesh.dir / "gate.new").replace(self._mesh.dir / "gate")
+
+    def _waiting_cursor(self):
+        path = self._mesh.dir / "gate.waiting"
+        lines = path.read_text().split("\n")[:-1] if path.exists() else []
+        return lines[-1] if lines else None
 
     def begin_batch(self):
         """Permits exactly one batch. Returns the cursor before it."""
-        schema = wait_until(lambda: (s := self.schema())["indexes"] and s, 60, "the announcement")
-        self._permit(schema["revision"])
-        return schema["indexes"][0]["cursor"]
+        self._permit(cursor := wait_until(self._waiting_cursor, 60, "the build waits"))
+        return cursor
 
     def end_batch(self, before):
         """Returns the number of the row at which the next batch will start."""
-
-        def moved_cursor():
-            schema = self.schema()
-            if (cursor := schema["indexes"][0]["cursor"]) != before:
-                return cursor
-            return self._permit(schema["revision"])  # which each restart of a replica changes
-
-        key = bytes.fromhex(wait_until(moved_cursor, 60, "the batch"))
+        cursor = wait_until(lambda: (c := self._waiting_cursor()) > before and c, 60, "the batch")
+        key = bytes.fromhex(cursor.removeprefix("at "))
         return int(re.search(rb"k(\d{6})", key)[1]) // 2 * 2
 
     def run_batch(self):
@@ -169,7 +167,7 @@ def test_an_index_is_built_in_batches_during_writes_and_a_rolling_deploy(mesh, l
 def test_a_build_survives_the_death_of_its_leader(mesh, language):
     cluster, new = Cluster(mesh, language), with_index()
     items = Items(cluster.client)
-    for name in mesh.names:  # so all three ask for every batch
+    for name in mesh.names:
         cluster.restart(name, new)
     items.write_around(cluster.run_batch())
     for _ in range(2):
@@ -194,10 +192,9 @@ def test_an_index_is_dropped_when_no_member_declares_it(mesh, language):
         items.write_around(ROWS_N)
     assert cluster.schema()["indexes"] == []
 
-    wait_until(lambda: cluster.schema()["dropped"] == [], 60, "the entries are deleted")
     rows_n = cluster.client.query(op.size("items"))
-    # The other two records are the schema and its revision.
-    wait_until(lambda: cluster.log()["records"] == rows_n + 2, 30, "only the rows remain")
+    # The other three records are the schema, the manifest and their revision.
+    wait_until(lambda: cluster.log()["records"] == rows_n + 3, 60, "only the rows remain")
     for name in mesh.names:
         cluster.restart(name, with_index()).ready()
     items.check_index()
@@ -214,9 +211,7 @@ def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later(drive
     items = Items(driver.sandbox(OLD))
     last = 2 * ROWS_N
     items.write({0: -7, last: -7})  # in the first batch and in the last one
-    said = (
-        "the index by_n cannot be built: shop, n must be unique in items, but two rows have 'a', -7"
-    )
+    said = "cannot be built: .*shop, n must be unique in items, but two rows have 'a', -7"
     with pytest.raises(CallError, match=said):
         driver.sandbox(with_index(unique=True))
     items.write({1: -7})  # the failed index constrains nothing
@@ -228,19 +223,21 @@ def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later(drive
     assert raised.value.code == 409
 
 
-def test_duplicates_that_are_written_during_a_unique_build_never_get_into_the_index(mesh, language):
+@pytest.mark.parametrize("is_indexed", [True, False])
+def test_a_duplicate_that_is_written_during_a_unique_build_fails_only_the_build(
+    mesh, language, is_indexed
+):
     cluster = Cluster(mesh, language)
     items = Items(cluster.client)
     builder = cluster.restart("alpha", with_index(unique=True))
     cluster.run_batch()
-    with pytest.raises(CallError) as raised:  # row 0 has this value, and the index has that row
-        items.write({2 * ROWS_N: 0})
-    assert raised.value.code == 409
-    items.write({1: 7919 * (ROWS_N - 1) % ROWS_N})  # the index does not have the last row yet
+    # The index already has the first row, but not yet the last one.
+    items.write({1: 0 if is_indexed else 7919 * (ROWS_N - 1) % ROWS_N})
 
     cluster.open_gate()
-    with pytest.raises(CallError, match="the index by_n cannot be built: .* must be unique"):
-        builder.ready()
+    refusal = "cannot be built: .*must be unique"
+    wait_until(lambda: builder.proc.err.matching(refusal), 60, "the refusal")
+    assert not builder.has_reply(), "the replica keeps voting"
     items.write({1: None})
     for name in mesh.names:
         cluster.restart(name, with_index(unique=True)).ready()

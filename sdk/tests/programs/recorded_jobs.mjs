@@ -31,7 +31,14 @@ await zmqnet.open(
             2(data) {
                 data.fields.set("lastId", data.fields.get("lastId") + 100);
             },
+            ...(process.env.JOBS_UPGRADED && {
+                3(data) {
+                    data.table("jobs").update((job) => ({ ...job, title: job.title.toUpperCase() }));
+                    data.work("ring").update(({ name }) => ({ name: name.toUpperCase() }));
+                },
+            }),
         },
+        since: process.env.JOBS_UPGRADED ? { submit: 3 } : {},
         commands: {
             submit({ title, priority, year = 2030 }) {
                 if (priority < 0) throw new zmqnet.Refused(403, `refused after job ${this.lastId}`);

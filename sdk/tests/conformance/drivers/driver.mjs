@@ -6,8 +6,9 @@ import { appendFileSync, existsSync, readFileSync, unlinkSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as zmqnet from "zmqnet";
-import { MeshError, Refused, Replica, index, open, service, sql, table } from "zmqnet";
+import { Refused, index, open, service, sql, table } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
+import { importInternal } from "../../../node/tests/support/scratch.mjs";
 
 const ROUNDS_MAX = 1000000;
 const POLL_MS = 20;
@@ -302,13 +303,15 @@ const requests = {
         if (name === "reset_clock") return (await handle.operator.resetClock()) / 1000;
         return withSnakeCase(await handle.operator[name](options));
     },
-    gate({ path }) {
-        const { ask } = Replica.prototype;
-        Replica.prototype.ask = async function (name, message, options) {
-            const { step, revision } = JSON.parse(message);
-            if (step === "build" && !["*", revision].includes(readFileSync(path, "utf8")))
-                throw new MeshError("the gate is closed");
-            return ask.call(this, name, message, options);
+    async gate({ path }) {
+        const { Release } = await importInternal("service/release.js");
+        const { run } = Release.prototype;
+        Release.prototype.run = function (job, store) {
+            const cursor = `at ${job.cursor.toString("hex")}`;
+            if (job.name !== "buildIndex" || ["*", cursor].includes(readFileSync(path, "utf8")))
+                return run.call(this, job, store);
+            appendFileSync(`${path}.waiting`, `${cursor}\n`);
+            return { code: 501, reply: "the gate is closed" };
         };
     },
 };

@@ -405,18 +405,19 @@ class Driver:
         return result.total_seconds() if isinstance(result, datetime.timedelta) else result
 
     def gate(self, path):
-        ask = zmqnet.Replica.ask
+        from zmqnet.service.release import Release
 
-        def gated_ask(replica, name, message, **options):
-            step = json.loads(message)
-            if step["step"] == "build" and pathlib.Path(path).read_text() not in (
-                "*",
-                step["revision"],
-            ):
-                raise zmqnet.Error("the gate is closed")
-            return ask(replica, name, message, **options)
+        run = Release.run
 
-        zmqnet.Replica.ask = gated_ask
+        def gated_run(release, callback, store, args):
+            cursor = f"at {args[-1].hex()}" if callback == "build_index" else None
+            if not cursor or pathlib.Path(path).read_text() in ("*", cursor):
+                return run(release, callback, store, args)
+            with open(f"{path}.waiting", "a") as waiting:
+                print(cursor, file=waiting)
+            return 501, b"the gate is closed"
+
+        Release.run = gated_run
 
     def _call(self, method, program, options):
         handle = self.handle.using(**options) if options else self.handle
