@@ -39,29 +39,29 @@
     X(txn_count, txnCount)              /* low, high */                                            \
     X(txn_put, txnPut)                  /* key, value */                                           \
     X(txn_delete, txnDelete)            /* key */                                                  \
-    X(txn_enter, txnEnter)              /* name, version, since */                                                 \
+    X(txn_enter, txnEnter)              /* name, version, since */                                 \
     X(txn_is_repeat, txnIsRepeat)       /* key, spelling, isFinal */                               \
     X(txn_set_timer, txnSetTimer)       /* key, command, body, delayUs, timeUs */                  \
     X(txn_cancel_timer, txnCancelTimer) /* key */                                                  \
     X(txn_enqueue, txnEnqueue)          /* task, body */                                           \
     X(txn_request, txnRequest)          /* JSON */                                                 \
-    X(txn_migrate_work, txnMigrateWork) /* name, convert */ \
-    X(txn_release_replaced, txnReleaseReplaced) \
-    X(txn_run_until_cancelled, txnRunUntilCancelled) /* watchdog, run */ \
+    X(txn_migrate_work, txnMigrateWork) /* name, convert */                                        \
+    X(txn_release_replaced, txnReleaseReplaced)                                                    \
+    X(txn_run_until_cancelled, txnRunUntilCancelled) /* watchdog, run */                           \
     /* driver.c; each takes handle and log first */                                                \
     X(start_work, startWork)                                                                       \
-    X(rollout_report, rolloutReport) \
+    X(rollout_report, rolloutReport)                                                               \
     X(take_order, takeOrder)                                                                       \
     X(finish_attempt, finishAttempt) /* number, outcome */                                         \
     X(begin_stop, beginStop)                                                                       \
     X(has_stopped, hasStopped)                                                                     \
     /* sandbox.c */                                                                                \
-    X(new_world, newWorld)             /* timeUs, the path of a backup, its size */                \
-    X(world_time, worldTime)           /* world */                                                 \
-    X(world_bytes, worldBytes) /* world */ \
-    X(default_records_limit, defaultRecordsLimit) \
-    X(join_world, joinWorld) /* world, functions, the options of a Release */ \
-    X(sandbox_deploy, sandboxDeploy) /* release, handlers */                                      \
+    X(new_world, newWorld)     /* timeUs, the path of a backup, its size */                        \
+    X(world_time, worldTime)   /* world */                                                         \
+    X(world_bytes, worldBytes) /* world */                                                         \
+    X(default_records_limit, defaultRecordsLimit)                                                  \
+    X(join_world, joinWorld)           /* world, functions, the options of a Release */            \
+    X(sandbox_deploy, sandboxDeploy)   /* release, handlers */                                     \
     X(sandbox_call, sandboxCall)       /* release, handlers, body, authority, isCommand */         \
     X(sandbox_advance, sandboxAdvance) /* release, handlers, endUs */                              \
     X(sandbox_finish, sandboxFinish)   /* release, handlers, number, outcome */                    \

@@ -43,8 +43,16 @@ static napi_value job_to_js(napi_env env, const void *data)
 }
 
 /* A job of the rollout stays in the driver's thread, and sends only its callbacks to JavaScript. So
- * the event loop gets a turn between two of them, and a migration that calls process.exit() does not
- * have to wait for its own job. */
+ * the event loop gets a turn between two of them, and a migration that calls process.exit() need
+ * not wait for its own job. The jobs of several services take turns, because a job that waited for
+ * JavaScript after its start would seem to make no progress. */
+static void run_job(void (*work)(void *), void *work_arg, void *lock)
+{
+    pthread_mutex_lock(lock);
+    work(work_arg);
+    pthread_mutex_unlock(lock);
+}
+
 static bool ask_rollout(const struct core_job *job, struct answer *answer, void *arg)
 {
     struct log *log = arg;
@@ -69,7 +77,7 @@ static void run_callbacks(void (*work)(void *), void *work_arg, void *arg)
     log->avoids_javascript = false;
 }
 
-void driver_attach(napi_env env, struct log *log, napi_value options)
+void driver_attach(napi_env env, struct handle *handle, struct log *log, napi_value options)
 {
     size_t n;
     struct zmqnet_diag diag;
@@ -94,6 +102,7 @@ void driver_attach(napi_env env, struct log *log, napi_value options)
             .wake = wake,
             .arg = log,
             .is_paused = js_to_bool(env, js_get(env, options, "isPaused")),
+            .runner = {run_job, &handle->rollout_lock},
             .sibling = other ? other->driver : NULL,
         };
         rc = zn_service_driver_attach(log->driver, log->raft, owner, &diag);

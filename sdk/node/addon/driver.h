@@ -7,6 +7,6 @@
 
 /* Gives an open log its driver, which handle_close_library() closes. `options` are those of
  * openLog(). Throws after a failure. */
-void driver_attach(napi_env env, struct log *log, napi_value options);
+void driver_attach(napi_env env, struct handle *handle, struct log *log, napi_value options);
 
 #endif

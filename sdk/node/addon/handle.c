@@ -115,6 +115,7 @@ napi_value handle_new(napi_env env, napi_value handlers, struct handle **result)
         return js_check(env, ZMQNET_ENOMEM, NULL);
     }
     handle->owners_n = 1;
+    handle->rollout_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     handle->messages.max_bytes = MESSAGES_BYTES_MAX;
     handle->notices.max_bytes = NOTICES_BYTES_MAX;
     /* Hooks run in reverse order, so this one runs while the mailbox's queue still exists. */

@@ -26,8 +26,9 @@ struct log {
     struct zn_service_driver *driver; /* of a transactional log */
     atomic_bool is_woken;             /* JavaScript has been told to take the driver's orders */
     struct core_rollout rollout;
-    zmqnet_txn *rollout_txn; /* of the last callback of the rollout; only for the JavaScript thread */
-    bool avoids_javascript;  /* in the present series of callbacks: see driver.c */
+    zmqnet_txn
+        *rollout_txn; /* of the last callback of the rollout; only for the JavaScript thread */
+    bool avoids_javascript; /* in the present series of callbacks: see driver.c */
     /* Of a sharded log. JavaScript uses one only between its `createShard` and `dropShard`. */
     struct log **shards;
 };
@@ -46,7 +47,8 @@ struct handle {
     struct batches batches;
     zmqnet_http *http; /* may be NULL */
     struct log *logs;
-    pthread_t backup; /* see backup.c */
+    pthread_mutex_t rollout_lock; /* see driver.c */
+    pthread_t backup;             /* see backup.c */
     bool has_backup;
     atomic_bool is_backup_cancelled;
     struct channel channels[ZMQNET_CHANNEL_MAX + 1];

@@ -317,7 +317,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
     log->next = handle->logs;
     handle->logs = log;
     if (options.execute)
-        driver_attach(env, log, given);
+        driver_attach(env, handle, log, given);
     return NULL;
 }
 

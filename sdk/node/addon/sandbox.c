@@ -180,9 +180,11 @@ static bool ask_rollout(const struct core_job *job, struct answer *answer, void 
 {
     struct release *release = arg;
     release->world->txn = job->txn;
-    bool is_answered = ask(release, "rollout", job_to_js, job, answer);
+    if (!ask(release, "rollout", job_to_js, job, answer))
+        answer->code =
+            ZMQNET_CODE_FAILED; /* with a pending exception, another try would fail too */
     release->world->txn = NULL;
-    return is_answered;
+    return true;
 }
 
 /* ---- releases ---- */

@@ -33,7 +33,9 @@ export function perform(request, store, { definition, catalog, importsOlder }, n
     const id = required(request, "id", STRING);
     if (action === "begin_import") {
         const header = optional(request, "header", OBJECT);
-        return refusing(CONFLICT, "", () => exchange.beginImport(store, definition, id, header, importsOlder));
+        return refusing(CONFLICT, "", () =>
+            exchange.beginImport(store, definition, id, header, importsOlder),
+        );
     }
     if (catalog.schema.import?.id !== id)
         throw new Refused(CONFLICT, "another import has replaced this one");

@@ -149,7 +149,8 @@ export function makeCaller(definition, host, options) {
         caller[name] = async (...values) =>
             resultOf(append(host, bodyOf(definition, name, values, options.key), options));
     for (const name of definition.queries.keys()) {
-        caller[name] = async (...values) => resultOf(read(host, bodyOf(definition, name, values), options));
+        caller[name] = async (...values) =>
+            resultOf(read(host, bodyOf(definition, name, values), options));
         caller.watch[name] = (...values) => watch(host, bodyOf(definition, name, values), options);
     }
     return caller;

@@ -56,7 +56,10 @@ const MEMBERS = {
     ],
     periodic: [{ call: STRING, due: STRING }, OF_WORK],
     task: [{ call: STRING }, { ...OF_WORK, id: STRING, due: STRING }],
-    idempotency_key: [{ key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING }, { version: INTEGER }],
+    idempotency_key: [
+        { key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING },
+        { version: INTEGER },
+    ],
     end: [{}],
 };
 

@@ -110,7 +110,10 @@ export class Host {
         const health = this.#health;
         let text = this.#waitsFor;
         if (health && health.verdict !== "healthy")
-            text = text === STARTING || health.summary.includes(text) ? health.summary : `${health.summary} (${text})`;
+            text =
+                text === STARTING || health.summary.includes(text)
+                    ? health.summary
+                    : `${health.summary} (${text})`;
         const error = errorOf(STATUS.ENOLEADER, `${this.#name} is not ready: ${text}`);
         return Object.assign(error, { health });
     }

@@ -43,7 +43,15 @@ const OPTIONS = [
     "stopSnapshotTimeout",
 ];
 /* These may also be objects, with a value for some of the services. */
-const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "runTimeout", "paused", "upgradeBackup"];
+const OF_EACH = [
+    "program",
+    "replace",
+    "restore",
+    "recordsBytesMax",
+    "runTimeout",
+    "paused",
+    "upgradeBackup",
+];
 /* zmqnet-service sets this environment variable, so it also reaches the program's threads and child
  * processes. In the main thread, the global symbol with this name has a replacement for openAll().
  * A variable of this module would not do, because the program may use its CommonJS copy. */

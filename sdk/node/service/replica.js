@@ -122,7 +122,9 @@ export class RunningReplica {
     /* The log of a new service starts only when all replicas have opened it. The replica must not
      * wait for that, because a rolling deploy would then never reach the other replicas. */
     #checkReadiness() {
-        const members = this.#services.flatMap(({ schema }) => (schema ? announcementsOf(schema) : []));
+        const members = this.#services.flatMap(({ schema }) =>
+            schema ? announcementsOf(schema) : [],
+        );
         const waiting = this.#services.filter(({ isReady }) => !isReady);
         const isNeeded = ({ name, hasData }) =>
             hasData || members.every(({ services }) => services?.includes(name));
@@ -161,7 +163,8 @@ class RunningService {
     /* The replica runs all of `services`. */
     constructor(hosted, services) {
         const { definition, isPaused, upgradeBackup } = hosted;
-        const onFailure = (name, error) => printError(`${definition.name}: ${name} has failed:`, error);
+        const onFailure = (name, error) =>
+            printError(`${definition.name}: ${name} has failed:`, error);
         this.name = hosted.program;
         this.#hosted = hosted;
         this.#release = new Release(definition, onFailure, { services, isPaused, upgradeBackup });

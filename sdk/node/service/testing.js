@@ -103,7 +103,9 @@ export class Sandbox {
                 this.#resultOf(this.#execute(bodyOf(definition, name, values, key), authority));
         for (const name of queries.keys())
             calls[name] = (...values) =>
-                this.#resultOf(this.#core.query(bytesOf(bodyOf(definition, name, values)), authority));
+                this.#resultOf(
+                    this.#core.query(bytesOf(bodyOf(definition, name, values)), authority),
+                );
         return calls;
     }
 

@@ -310,7 +310,7 @@ test("a rollback preserves what it does not know", () => {
     const Unique = withTable({}, (t) => ({ i: index(t, ["a"], { unique: true }) }));
     assert.throws(
         () => old.upgrade(Unique),
-        /the index i cannot be built: a must be unique in t, but two rows have 50/,
+        /an index cannot be built: a must be unique in t, but two rows have 50/,
     );
     command(old, (s) => s.t.delete(6));
     assert.equal(

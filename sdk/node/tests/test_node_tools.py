@@ -204,7 +204,9 @@ def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
         for part in "migration 2 has succeeded", "pause: ", "peak memory: ", "final size: ":
             assert part in out
     done = tool(mesh, "rehearse", "app.mjs:Broken", "last.backup", code=1)
-    assert "the deploy would fail" in done.err and "TypeError" in done.err and "app.mjs:" in done.err
+    assert (
+        "the deploy would fail" in done.err and "TypeError" in done.err and "app.mjs:" in done.err
+    )
     done = tool(mesh, "rehearse", "app.mjs:Unfit", "last.backup", code=1)
     assert (
         'users["é"].age is not valid' in done.out

@@ -79,7 +79,9 @@ def test_a_migration_of_a_large_table_fits_into_a_small_heap(one):
         old(f"s.fill({{ start: {start} }})")
     old.stop()
     convert = "({ price, ...row }) => ({ ...row, cents: 100 * price })"
-    definition = f"orders({{ migrations: {{ 2: (data) => data.table('orders').update({convert}) }} }})"
+    definition = (
+        f"orders({{ migrations: {{ 2: (data) => data.table('orders').update({convert}) }} }})"
+    )
     heap = {"NODE_OPTIONS": "--max-old-space-size=22"}
     new = nodejs.Worker(one, definition, extra_env=heap).opened(120)
     assert new("s.last()") == {"customer": 996, "state": "paid", "cents": 1200}
@@ -224,7 +226,9 @@ def test_a_migration_that_exhausts_the_heap_does_not_kill_every_leader(three):
         for name in "alpha", "bravo":
             if cluster[name].proc.code is not None:
                 cluster.restart(name, greedy)
-        return all(cluster[name].proc.err.matching("^zmqnet: Bank: ") for name in ("alpha", "bravo"))
+        return all(
+            cluster[name].proc.err.matching("^zmqnet: Bank: ") for name in ("alpha", "bravo")
+        )
 
     wait_until(has_backed_off, 120, "the release backs off")
     assert deposit(cluster["charlie"], 1) == 101

@@ -14,7 +14,8 @@ import { oneTea, shop, tea } from "./support/shop.mjs";
 beforeEach(enterScratchDirectory);
 
 const none = () => ({});
-const migrating = (run, options, more = none) => withTable(options, more, { migrations: { 2: run } });
+const migrating = (run, options, more = none) =>
+    withTable(options, more, { migrations: { 2: run } });
 
 function filled(definition, ...values) {
     const box = sandbox(definition);
@@ -97,7 +98,10 @@ test("a migration sees exactly what is stored", () => {
 });
 
 test("a mistake in a migration is explained", () => {
-    const old = filled(withTable({}, () => ({ u: table(), n: 0 })), { a: 1 });
+    const old = filled(
+        withTable({}, () => ({ u: table(), n: 0 })),
+        { a: 1 },
+    );
     command(old, (s) => (s.u.set(1, 1), (s.n = 1)));
     let kept;
     for (const [run, message] of [
@@ -123,7 +127,10 @@ test("a mistake in a migration is explained", () => {
 });
 
 test("data that a release lacks keeps its name and stays in exports", () => {
-    const old = filled(withTable({}, () => ({ n: 0, never: 0, u: table() })), 1);
+    const old = filled(
+        withTable({}, () => ({ n: 0, never: 0, u: table() })),
+        1,
+    );
     command(old, (s) => (s.n++, s.u.set(1, 2)));
     const rename = (data) => data.renameTable("u", "v");
     const next = old.upgrade(migrating(rename));
@@ -145,13 +152,16 @@ test("a customer who skips a release gets the same data", () => {
             data.renameTable("added", "renamed");
         },
     };
-    const Second = migrating(migrations[2], { defaults: { price: "0" } }, () => ({ added: table() }));
+    const Second = migrating(migrations[2], { defaults: { price: "0" } }, () => ({
+        added: table(),
+    }));
     const Third = withTable(
         {},
         (t) => ({ renamed: table(), bySerial: index(t, ["serial"], { unique: true }) }),
         { migrations },
     );
-    const first = () => filled(withTable(), { serial: 4, price: "4" }, { serial: 4 }, { serial: 5 });
+    const first = () =>
+        filled(withTable(), { serial: 4, price: "4" }, { serial: 4 }, { serial: 5 });
     const skipping = first().upgrade(Third);
     assert.equal(saved(skipping), saved(first().upgrade(Second).upgrade(Third)));
     assert.deepEqual(rows(skipping), { 0: { serial: 4, cents: 400 }, 2: { serial: 5, cents: 0 } });
@@ -169,10 +179,12 @@ test("a refused release leaves no trace", () => {
 });
 
 test("the value of an absent field never changes", () => {
-    const release = (b, n, migrations) => withTable({ defaults: { b } }, () => ({ n }), { migrations });
+    const release = (b, n, migrations) =>
+        withTable({ defaults: { b } }, () => ({ n }), { migrations });
     const old = filled(release(1, 1), { b: 7 }, {});
     for (const migrations of [{}, { 2() {} }]) {
-        const refuses = (b, n, text) => assert.throws(() => old.upgrade(release(b, n, migrations)), text);
+        const refuses = (b, n, text) =>
+            assert.throws(() => old.upgrade(release(b, n, migrations)), text);
         refuses(2, 1, /S.t\[\].b has changed from 1 to 2. t\[1\] lacks the field/);
         refuses(undefined, 1, /from 1 to undefined/);
         refuses(1, 2, /S.n has changed from 1 to 2. n has never been written/);
@@ -197,7 +209,8 @@ test("the value of an absent field never changes", () => {
 test("migrated rows and calls must fit the schemas", async () => {
     const { z } = await import("zod");
     const schema = z.object({ n: z.number() });
-    const release = (more) => withTable(more.table, none, { commands: { ring() {} }, ...more.service });
+    const release = (more) =>
+        withTable(more.table, none, { commands: { ring() {} }, ...more.service });
     const old = filled(release({}), { n: 1 }, { n: "2" });
     command(old, () => setTimer("k", 1000, "ring", { n: "3" }));
     const toNumber = ({ n }) => ({ n: Number(n) });
@@ -225,14 +238,18 @@ test("a migration converts the stored work of a function whose meaning has chang
     });
     const [{ id }] = old.work();
     const next = (run) => release("send", { since: { refund: 2 }, migrations: { 2: run } });
-    const toCents = (data) => data.work("refund").update(({ amount }) => ({ amount: 100 * amount }));
+    const toCents = (data) =>
+        data.work("refund").update(({ amount }) => ({ amount: 100 * amount }));
     const toSend = (data) => {
         data.work("mail").discard(({ to }) => to === "spam");
         data.work("mail").rename("send");
     };
     fails(() => old.upgrade(next(toSend)), /refund/);
     fails(() => old.upgrade(next(toCents)), /mail/);
-    fails(() => old.upgrade(next((data) => data.work("refund").update(() => {}))), /returned nothing/);
+    fails(
+        () => old.upgrade(next((data) => data.work("refund").update(() => {}))),
+        /returned nothing/,
+    );
     const box = old.upgrade(
         next((data) => {
             toCents(data), toSend(data);
@@ -251,7 +268,11 @@ test("a migration converts the stored work of a function whose meaning has chang
 test("a caller that means something else by a function is refused", async () => {
     const migrations = { 2() {}, 3() {} };
     const Shop = (more) =>
-        define(none, { commands: { add: () => 1, other: () => 2 }, queries: { left: () => 3 }, ...more });
+        define(none, {
+            commands: { add: () => 1, other: () => 2 },
+            queries: { left: () => 3 },
+            ...more,
+        });
     const s = await open(Shop({ migrations, since: { add: 2, left: 2 } }), { timeout: 60000 });
     assert.deepEqual([await s.add(), await s.left()], [1, 3]);
     const codeOf = (kind, call) =>
@@ -277,7 +298,10 @@ test("every saved release is checked", () => {
     assert.throws(() => checkUpgrades(withTable(), "releases"), /has no saved release/);
     const release = (enforce, migrations) =>
         withTable({ defaults: { enforce } }, none, { migrations });
-    const first = filled(withTable({}, () => ({ old: 0 })), { price: "n/a" });
+    const first = filled(
+        withTable({}, () => ({ old: 0 })),
+        { price: "n/a" },
+    );
     command(first, (s) => s.old++);
     first.save("releases/1.json");
     filled(release(false), { price: "1", enforce: true }).save("releases/2.json");
@@ -307,7 +331,10 @@ test("every saved release is checked", () => {
         data.table("t").update((row) => ({ enforce: false, ...row, price: parse(row.price) }));
     };
     reports(release(true, { 2: migration(BigInt) }), /1.json: .*SyntaxError/);
-    reports(withTable({}, none, { migrations: { 2: migration(String) } }), /2.json: t\[\].enforce is stored/);
+    reports(
+        withTable({}, none, { migrations: { 2: migration(String) } }),
+        /2.json: t\[\].enforce is stored/,
+    );
     checkUpgrades(release(true, { 2: migration(String) }), "releases");
 });
 
@@ -324,7 +351,9 @@ test("a rehearsal and an opened backup migrate a copy", async () => {
         assert.deepEqual([fromVersion, toVersion, fits, problems], [1, 2, true, []]);
         assert.ok(result.pause > 0 && result.peakMemoryBytes > result.finalBytes);
     }
-    const growing = shop(2, { migrations: { 2: (data) => data.fields.set("opened", "x".repeat(9999)) } });
+    const growing = shop(2, {
+        migrations: { 2: (data) => data.fields.set("opened", "x".repeat(9999)) },
+    });
     assert.equal((await rehearse(growing, "last.backup", { recordsBytesMax: 9999 })).fits, false);
     const broken = shop(2, { migrations: { 2: () => null.x } });
     await assert.rejects(rehearse(broken, "shop.data"), { name: "Failed" });

@@ -235,9 +235,8 @@ def test_a_duplicate_that_is_written_during_a_unique_build_fails_only_the_build(
     items.write({1: 0 if is_indexed else 7919 * (ROWS_N - 1) % ROWS_N})
 
     cluster.open_gate()
-    refusal = "cannot be built: .*must be unique"
-    wait_until(lambda: builder.proc.err.matching(refusal), 60, "the refusal")
-    assert not builder.has_reply(), "the replica keeps voting"
+    with pytest.raises(CallError, match="cannot be built: .*must be unique"):
+        builder.ready()
     items.write({1: None})
     for name in mesh.names:
         cluster.restart(name, with_index(unique=True)).ready()

@@ -33,7 +33,10 @@ await zmqnet.open(
             },
             ...(process.env.JOBS_UPGRADED && {
                 3(data) {
-                    data.table("jobs").update((job) => ({ ...job, title: job.title.toUpperCase() }));
+                    data.table("jobs").update((job) => ({
+                        ...job,
+                        title: job.title.toUpperCase(),
+                    }));
                     data.work("ring").update(({ name }) => ({ name: name.toUpperCase() }));
                 },
             }),
