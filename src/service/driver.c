@@ -53,6 +53,7 @@ struct zn_service_driver {
     uint64_t next_census_us, census_index;
     struct zn_census shown; /* `rows` points into it */
     struct zmqnet_function_status *rows;
+    struct zn_rollout_report report; /* the last status points into it */
 
     atomic_bool is_closing; /* the owner has begun to stop */
 
@@ -333,12 +334,29 @@ static struct zmqnet_function_status row_of(const struct zn_function *function)
     return (struct zmqnet_function_status){.kind = kinds[function->kind], .name = function->name};
 }
 
+static void describe_rollout(struct zmqnet_raft_status *status,
+                             const struct zn_rollout_report *report)
+{
+    status->standing = zn_standing_name(report->standing);
+    status->standing_reason = report->why;
+    status->data_version = report->data_version;
+    status->release_version = report->release_version;
+    status->migration_retry_us = report->retry_us;
+    if (report->standing != ZN_STANDING_MIGRATING)
+        return;
+    status->migration_phase = zn_migration_phase_name(report->phase);
+    status->migration = report->migration;
+    status->migration_rows = report->rows_n;
+}
+
 static void describe(struct zmqnet_raft_status *status, void *arg)
 {
     struct zn_service_driver *driver = arg;
     const struct zn_release *release = &driver->core.release;
     status->uses_core = true;
     status->paused = driver->owner.is_paused;
+    zn_service_driver_report(driver, &driver->report);
+    describe_rollout(status, &driver->report);
     zn_mutex_lock(&driver->lock);
     show_census(driver);
     uint32_t counted_n = driver->raft->calls->view.keeps_state ? driver->shown.n : 0;

@@ -136,7 +136,9 @@ bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name)
     if (!own || own->ready || own->recovering || own->leader[0] == '\0' || zn_survey_has_fault(own))
         return false;
     if (zn_survey_stands(own, "starting")) /* which also covers a replica that is catching up */
-        return own->data_version != 0 && own->applied_index >= own->commit_index;
+        return own->data_version != 0 && own->applied_index >= r->log->commit_index;
+    if (zn_survey_stands(own, "outdated")) /* which is no obstacle while the leader executes */
+        return !zn_survey_may_execute(r->log);
     return !zn_survey_may_execute(own);
 }
 

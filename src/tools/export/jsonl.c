@@ -219,6 +219,8 @@ static void write_outcomes(struct output *out)
         put_string(&line, "{\"type\":\"idempotency_key\",\"key\":", outcome.key);
         put_time(&line, ",\"time\":", outcome.time_us);
         zn_text_printf(&line, ",\"code\":%jd", (intmax_t)outcome.code);
+        if (outcome.version != 0)
+            zn_text_printf(&line, ",\"version\":%ju", (uintmax_t)outcome.version);
         put_string(&line, ",\"hashes\":[", outcome.hashes[0]);
         if (outcome.hashes[1].at)
             put_string(&line, ",", outcome.hashes[1]);

@@ -114,7 +114,7 @@ static bool read_all_stored(struct zn_export *x, struct zn_layout *layout)
 static bool is_schema(struct zn_span text)
 {
     return zn_span_is_json(text) && zn_span_member(text, "format").at &&
-           zn_span_member(text, "revision").at && zn_span_member(text, "members").at;
+           zn_span_member(text, "version").at && zn_span_member(text, "fields").at;
 }
 
 bool zn_layout_open(struct zn_export *x, struct zn_layout *layout)
@@ -234,6 +234,7 @@ bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome
         .key = key,
         .time_us = (int64_t)stored.time_us,
         .code = stored.code,
+        .version = stored.version,
         .reply = span_of(stored.reply),
     };
     memcpy(outcome->digits, stored.fingerprints.at, sizeof outcome->digits);

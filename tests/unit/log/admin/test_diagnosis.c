@@ -308,6 +308,8 @@ TEST(an_outdated_release_is_a_warning_while_the_leader_executes)
     assert_int_equal(c.health->verdict, ZMQNET_VERDICT_HEALTHY);
     assert_int_equal(c.health->may_fail_n, 0);
     assert_true(is_deploy_step_complete());
+    c.logs[BRAVO][0].ready = false;
+    assert_string_equal(diagnose(NULL), "catching_up upgrade_pending upgrade_pending");
     set_standings("outdated", "outdated", "outdated");
     stop_machine(CHARLIE, 1);
     assert_string_equal(diagnose(NULL),
@@ -320,7 +322,7 @@ TEST(a_release_that_is_not_accepted_yet_is_starting_once_it_has_caught_up)
     begin(3, 1);
     set_standings("executing", "indexing", "starting");
     assert_string_equal(diagnose(NULL), "starting starting");
-    c.logs[CHARLIE][0].commit_index = 9;
+    c.logs[ALPHA][0].commit_index = 9;
     assert_string_equal(diagnose(NULL), "catching_up starting");
     set_standings("indexing", "indexing", "indexing");
     assert_string_equal(diagnose(NULL), "not_serving starting starting starting");
