@@ -28,8 +28,9 @@ struct zn_task_pool {
     void (*fail)(const char *why, void *arg);
     void *fail_arg;
     struct zn_service_driver *driver;
-    zn_task_function **functions; /* by number */
-    zn_task_caller *caller;       /* may be NULL */
+    struct zn_service_driver *sibling; /* may be NULL */
+    zn_task_function **functions;      /* by number */
+    zn_task_caller *caller;            /* may be NULL */
     zmqnet_raft *raft;
 
     pthread_mutex_t lock;
@@ -226,8 +227,9 @@ void zn_task_pool_on_failure(struct zn_task_pool *pool, void (*on_failure)(const
 
 /* ---- opening and closing ---- */
 
-int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_options *options,
-                      struct zmqnet_diag *diag)
+int zn_task_pool_open_undescribed(struct zn_task_pool **opened,
+                                  const struct zmqnet_core_options *options,
+                                  struct zmqnet_diag *diag)
 {
     struct zn_task_pool *pool = *opened = calloc(1, sizeof *pool);
     if (!pool)
@@ -250,7 +252,14 @@ int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_opt
                                 "the interval of \"%.80s\" must be from 10 ms to 10 years",
                                 function->name);
     }
-    return describe_release(pool, options, diag);
+    return 0;
+}
+
+int zn_task_pool_open(struct zn_task_pool **opened, const struct zmqnet_core_options *options,
+                      struct zmqnet_diag *diag)
+{
+    int rc = zn_task_pool_open_undescribed(opened, options, diag);
+    return rc != 0 ? rc : describe_release(*opened, options, diag);
 }
 
 struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool) { return pool->driver; }
@@ -260,12 +269,20 @@ void zn_task_pool_set_caller(struct zn_task_pool *pool, zn_task_caller *caller)
     pool->caller = caller;
 }
 
+void zn_task_pool_set_sibling(struct zn_task_pool *pool, struct zn_task_pool *sibling)
+{
+    pool->sibling = sibling->driver;
+}
+
 int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_paused,
                         struct zmqnet_diag *diag)
 {
     pool->raft = raft;
-    const struct zn_service_owner owner = {
-        .wake = take_orders, .arg = pool, .is_paused = is_paused, .fail = fail};
+    const struct zn_service_owner owner = {.wake = take_orders,
+                                           .arg = pool,
+                                           .is_paused = is_paused,
+                                           .fail = fail,
+                                           .sibling = pool->sibling};
     int rc = zn_service_driver_attach(pool->driver, raft, owner, diag);
     if (rc == 0)
         zn_service_driver_start_work(pool->driver);

@@ -16,9 +16,15 @@ typedef int zn_task_caller(zn_task_function *run, zmqnet_task *task, void *arg);
  * closed in either case. */
 int zn_task_pool_open(struct zn_task_pool **pool, const struct zmqnet_core_options *options,
                       struct zmqnet_diag *diag);
+/* For the simulator. It ignores the options' migrations, and the caller describes the release. */
+int zn_task_pool_open_undescribed(struct zn_task_pool **pool,
+                                  const struct zmqnet_core_options *options,
+                                  struct zmqnet_diag *diag);
 struct zn_service_driver *zn_task_pool_driver(struct zn_task_pool *pool);
 /* Lets the simulator surround each attempt. Call it before attaching. */
 void zn_task_pool_set_caller(struct zn_task_pool *pool, zn_task_caller *caller);
+/* Makes the service migrate together with an attached one. Call it before attaching. */
+void zn_task_pool_set_sibling(struct zn_task_pool *pool, struct zn_task_pool *sibling);
 /* Attaches the driver, and starts its work. Returns as zn_service_driver_attach() does. */
 int zn_task_pool_attach(struct zn_task_pool *pool, zmqnet_raft *raft, bool is_paused,
                         struct zmqnet_diag *diag);

@@ -262,8 +262,8 @@ uint64_t zn_deploy_backoff_us(const struct zn_attempts *attempts,
         n += attempts->losses_n - ZN_LOSSES_OF_BACKOFF + 1;
     uint64_t pause_us = limits->migration_backoff_us;
     for (; n > 1 && 0 < pause_us && pause_us < limits->backoff_max_us; n--)
-        pause_us *= 2;
-    return pause_us < limits->backoff_max_us ? pause_us : limits->backoff_max_us;
+        pause_us = 2 * pause_us < limits->backoff_max_us ? 2 * pause_us : limits->backoff_max_us;
+    return pause_us;
 }
 
 /* The log's time may stand still for years after a wrong clock, so a back-off uses the clocks. */
