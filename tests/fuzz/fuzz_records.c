@@ -2,12 +2,14 @@
 /*
  * The record store against a simple model: an array with a value for each of the possible keys. The
  * input is a list of operations. It executes rounds of transactions with savepoints, applies their
- * entries, keeps clones, saves and loads, and checks blocking queries' read sets. Other operations
- * feed arbitrary bytes to the decoders. This target's tree has small nodes, so that it grows tall.
+ * entries, publishes the difference to a changed clone, keeps clones, saves and loads, and checks
+ * blocking queries' read sets. Other operations feed arbitrary bytes to the decoders. This target's
+ * tree has small nodes, so that it grows tall.
  */
 #include "fuzz.h"
 
 #include "log/apply/limits.h"
+#include "records/diff.h"
 #include "records/limits.h"
 #include "records/records.h"
 
@@ -295,6 +297,80 @@ static void run_round(unsigned n)
     check_read_set();
 }
 
+/* ---- differences ---- */
+
+static void change_clone(struct zn_tree *tree, struct model *model)
+{
+    uint8_t value[256];
+    uint8_t chosen = fuzz_u8(&run.in) % 16;
+    unsigned n = 1 + fuzz_u8(&run.in);
+    memset(value, chosen, sizeof value);
+    for (size_t k = draw_key(); n > 0 && k < KEYS_N; k++, n--) {
+        struct zn_kv *old = NULL;
+        model->values[k] = chosen;
+        if (chosen == 0) {
+            assert(zn_tree_delete(tree, keys[k].data, keys[k].bytes, &old));
+        } else {
+            struct zn_kv *record =
+                zn_kv_new(keys[k].data, (uint16_t)keys[k].bytes, value, chosen - 1u);
+            assert(record && zn_tree_put(tree, record, &old));
+        }
+        zn_kv_drop(&old);
+    }
+}
+
+/* Returns the number of writes. */
+static size_t check_entry(const struct zn_effects *entry, size_t bytes_max, bool is_first)
+{
+    struct zn_reader writes = entry->writes;
+    size_t n = 0, bytes = 0;
+    for (struct zn_write write; zn_write_take(&writes, &write); n++)
+        bytes += zn_write_bytes(&write);
+    assert(((entry->flags & ZN_EFFECTS_FIRST) != 0) == is_first);
+    assert(bytes <= bytes_max || n == 1);
+    assert(!(entry->flags & ZN_EFFECTS_LAST) || (n == 0 && entry->outcome.code == 0));
+    return n;
+}
+
+/* The difference has one write for each changed record, and shows nothing until its last entry. */
+static void publish_difference(void)
+{
+    struct model model = run.applied;
+    struct zn_tree_diff *diff = calloc(1, sizeof *diff);
+    assert(diff);
+    diff->from = zn_tree_clone(&run.records.now.published);
+    diff->to = zn_tree_clone(&diff->from);
+    for (unsigned n = fuzz_u8(&run.in) % 8; n > 0; n--)
+        change_clone(&diff->to, &model);
+    size_t changed_n = 0;
+    for (size_t k = 0; k < KEYS_N; k++)
+        changed_n += model.values[k] != run.applied.values[k];
+
+    size_t bytes_max = 1 + 4u * fuzz_u8(&run.in);
+    unsigned op = fuzz_u8(&run.in);
+    for (unsigned entries_n = 1;; entries_n++) {
+        struct zn_effects entry;
+        assert(zn_tree_diff_take_entry(diff, bytes_max, &entry));
+        changed_n -= check_entry(&entry, bytes_max, entries_n == 1);
+        assert(zn_records_apply(&run.records, &entry) == 0);
+        if (entry.flags & ZN_EFFECTS_LAST) {
+            assert(changed_n == 0);
+            run.applied = model;
+            break;
+        }
+        if (entries_n != 1 + op / 4 % 8)
+            continue;
+        check_all(&run.records.now.published, &run.applied);
+        if (op & 1)
+            save_and_load();
+        if (op & 2)
+            break; /* the leader is deposed */
+    }
+    zn_tree_diff_free(&diff);
+    check_all(&run.records.now.published, &run.applied);
+    check_read_set();
+}
+
 /* ---- bytes from outside ---- */
 
 static void decode_anything(void)
@@ -328,7 +404,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     while (fuzz_left(&run.in) > 0) {
         unsigned op = fuzz_u8(&run.in);
         switch (op % 8) {
-        case 0: renew_clone(); break;
+        case 0: (op & 8 ? publish_difference : renew_clone)(); break;
         case 1: save_and_load(); break;
         case 2: query(); break;
         case 3: decode_anything(); break;
