@@ -12,6 +12,7 @@
 #include "sim/history.h"
 #include "sim/leadership.h"
 #include "sim/program.h"
+#include "sim/rollouts.h"
 #include "sim/swarm.h"
 #include "sim/transactions.h"
 #include "sim/verdict.h"
@@ -109,6 +110,7 @@ static void check_recovery(void)
     sim_command_wait();
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         check_that_states_converge(log);
+    sim_rollouts_await_tidy();
     sim_watchers_await_last_value();
     sim_transactions_check_status();
     sim_command_await_no_quarantine();

@@ -118,6 +118,10 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             sim_recipe_roll_back(host);
         break;
     case SIM_DO_REDEPLOY: sim_recipe_redeploy(host, step->amount); break;
+    case SIM_DO_ROLL_OUT:
+    case SIM_DO_ROLL_OUT_AT_ONCE:
+    case SIM_DO_ROLL_OUT_WITHOUT: sim_recipe_roll_out(host, step); break;
+    case SIM_DO_CANARY: sim_recipe_start_canary(host); break;
     case SIM_DO_OTHER_PROGRAM: sim_recipe_start_other_program(host); break;
     case SIM_DO_FOREIGN_STATE: sim_recipe_start_with_foreign_state(host); break;
     case SIM_DO_BACKUP: sim_recipe_back_up(host); break;

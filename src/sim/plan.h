@@ -81,7 +81,8 @@
     X(periodic_ms, 0, 0, 10000) /* the interval of the periodic command, at least 10; 0: none */   \
     /* If not 0: from this time until the faults have ended, no call wakes the scheduler. */       \
     X(quiet_from_ms, 0, 0, 1000000)                                                                \
-    X(deadly_timers, 0, 0, 100) /* executions of timers that kill their process in that period */  \
+    X(deadly_timers, 0, 0, 100)  /* executions of timers that kill their process in that period */ \
+    X(rollout_faults, 0, 0, 100) /* faults that are aimed at migrations and builds of indexes */   \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     /* The program's states grow with each append, until the states of all logs together have */   \
     /* grown by this many bytes. */                                                                \
@@ -216,6 +217,12 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* back. */                                                                                    \
     X(ROLL_BACK, "roll-back", OPERATOR, 0)                                                         \
     X(REDEPLOY, "redeploy", OPERATOR, 0) /* `amount` is an enum sim_redeploy */                    \
+    /* A service gets a new release, whose enum sim_release_kind is `amount`. The target goes */   \
+    /* first, except that with ROLL_OUT_WITHOUT it is down until the others are done. */           \
+    X(ROLL_OUT, "roll-out", OPERATOR, 0)                                                           \
+    X(ROLL_OUT_AT_ONCE, "roll-out-at-once", OPERATOR, 0)                                           \
+    X(ROLL_OUT_WITHOUT, "roll-out-without", OPERATOR, 0)                                           \
+    X(CANARY, "canary", OPERATOR, 0) /* only the target gets a release with a new index */         \
     X(OTHER_PROGRAM, "other-program", OPERATOR, 0)                                                 \
     X(FOREIGN_STATE, "foreign-state", OPERATOR, 0)                                                 \
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
@@ -279,6 +286,28 @@ enum sim_redeploy {
     SIM_REDEPLOY_VERSION,
     SIM_REDEPLOYS,
 };
+
+/* The releases that the actions ROLL_OUT to ROLL_OUT_WITHOUT install (releases.h). */
+enum sim_release_kind {
+    SIM_RELEASE_ANY,
+    SIM_RELEASE_MIGRATES,
+    SIM_RELEASE_SKIPS, /* it has several new migrations */
+    SIM_RELEASE_FLAKY, /* 3: its first attempts fail, hang or crash, and a later one succeeds */
+    SIM_RELEASE_FAILS,
+    SIM_RELEASE_HANGS,
+    SIM_RELEASE_CRASHES, /* 6 */
+    SIM_RELEASE_INVALID,
+    SIM_RELEASE_FORGETS_WORK,
+    SIM_RELEASE_ADDS_INDEX,       /* 9: the last three have no new migration */
+    SIM_RELEASE_RISKS_DUPLICATES, /* the rows may not fit its unique index */
+    SIM_RELEASE_INCOMPATIBLE,
+    SIM_RELEASE_KINDS,
+};
+
+static inline bool sim_action_is_rollout(enum sim_action action)
+{
+    return action >= SIM_DO_ROLL_OUT && action <= SIM_DO_CANARY;
+}
 
 static inline bool sim_action_has_role(enum sim_action action)
 {

@@ -14,6 +14,7 @@ struct sim_effects {
     struct zmqnet_entry entry; /* without a body; all zero for an entry from a backup's tail */
     /* Whether this is the first or the last entry of its transaction. A retry is neither. */
     bool is_first, is_last;
+    bool is_staged;   /* it has writes, and is not the last one */
     bool resets_time; /* ZN_EFFECTS_RESETS_TIME */
     int code;         /* `code`, `reply` and `reply_bytes` are valid only if `is_last` */
     const void *reply;

@@ -119,7 +119,12 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     if (is_sharded && is_meaningless_for_shards(step))
         return false;
 
+    if (sim_action_is_rollout(step->action) &&
+        (!sim_plan_uses_core(plan) || !is_member || step->amount >= SIM_RELEASE_KINDS))
+        return false;
+
     switch (step->action) {
+    case SIM_DO_ROLL_OUT_WITHOUT: return is_expendable;
     case SIM_DO_RESHUFFLE:
     case SIM_DO_NEWCOMERS: return is_sharded && is_replica;
     case SIM_DO_BREAK_SHARDS: /* a replay runs no `execute` */

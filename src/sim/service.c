@@ -18,10 +18,12 @@
 #include "raft/limits.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
+#include "service/pool.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/leadership.h"
 #include "sim/program.h"
+#include "sim/rollouts.h"
 #include "sim/verdict.h"
 #include "sim/work.h"
 #include "sim/workload.h"
@@ -241,6 +243,16 @@ static void note_conflict(struct sim_host_log *log, const struct zmqnet_raft_sta
         SIM_FAIL(READINESS, log->host, "log %u: is ready, but refuses calls", log->number);
 }
 
+static void poll_rollout(struct sim_host_log *log)
+{
+    const char *why = sim_rollouts_poll(log, zn_task_pool_driver(log->now.pool));
+    if (!why || log->host->now.terminate)
+        return;
+    sim_note(SIM_STORY, log->host->name, "gives up: %s", why);
+    log->host->gave_up = ZMQNET_ECONFIG;
+    sim_service_terminate(log->host);
+}
+
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
@@ -272,6 +284,8 @@ static void poll_status(struct sim_host_log *log)
     check_space(log, &status);
     log->last_index = status.last_index;
     log->version = status.version;
+    if (log->now.pool)
+        poll_rollout(log);
     if (leads && sim_world.subject->is_built_in)
         sim_workload_check_amplification(log, &status);
 }
@@ -590,6 +604,7 @@ static void start(struct sim_host *host)
         .started_us = sim_now_us(),
         .stop_snapshot_ms = draw_stop_snapshot_ms(),
         .version = host->version,
+        .release = host->release,
         .is_other_program = host->has_other_program,
         .logs_n = sim_world.plan->logs - host->omits_log,
     };

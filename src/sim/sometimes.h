@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define SIM_SOMETIMES_MAX 256
+#define SIM_SOMETIMES_MAX 384
 
 /* For each state, the number of runs that have reached it. */
 struct sim_sometimes {

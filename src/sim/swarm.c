@@ -102,7 +102,7 @@ static enum sim_action draw_action(struct zn_rand *r, enum sim_actor actor)
     for (;;) {
         enum sim_action action = below(r, sim_actions_n);
         bool is_for_shards = action >= SIM_DO_RESHUFFLE && action <= SIM_DO_HUNG_SHARDS;
-        if (sim_actions[action].actor == actor && !is_for_shards)
+        if (sim_actions[action].actor == actor && !is_for_shards && !sim_action_is_rollout(action))
             return action;
     }
 }
@@ -868,6 +868,29 @@ static void draw_faults_for_core(struct sim_plan *plan, struct zn_rand *r, uint3
     }
 }
 
+static void draw_rollouts(struct sim_plan *plan, struct zn_rand *r, uint32_t n)
+{
+    plan->rollout_faults = PICK(r, 0, 1, 2, 4);
+    for (; n > 0; n--) {
+        enum sim_action action = PICK(r, SIM_DO_ROLL_OUT, SIM_DO_ROLL_OUT, SIM_DO_ROLL_OUT_AT_ONCE,
+                                      SIM_DO_ROLL_OUT_WITHOUT, SIM_DO_CANARY);
+        if (action == SIM_DO_ROLL_OUT_WITHOUT && plan->members + plan->witnesses < 3)
+            action = SIM_DO_ROLL_OUT_AT_ONCE;
+        struct sim_step step = {
+            .at_ms = 1000 + below(r, 6000),
+            .action = action,
+            .target = below(r, plan->members),
+            .for_ms = any_magnitude(r, 3000),
+            .role = ZMQNET_ROLE_MEMBER,
+        };
+        if (action != SIM_DO_CANARY)
+            step.amount = 1 + below(r, SIM_RELEASE_KINDS - 1);
+        struct sim_plan candidate = *plan;
+        sim_plan_add(&candidate, &step);
+        take_if_steps_fit(plan, &candidate);
+    }
+}
+
 static void use_core(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->core = 1;
@@ -888,6 +911,27 @@ static void draw_timers_and_tasks(struct sim_plan *plan, struct zn_rand *r)
     use_core(plan, r);
 }
 
+static void draw_service_upgrades(struct sim_plan *plan, struct zn_rand *r)
+{
+    make_transactional(plan);
+    plan->shard_replicas = 0;
+    plan->logs = PICK(r, 1, 1, 2);
+    plan->members = PICK(r, 1, 2, 2, 3, 3);
+    plan->witnesses = plan->members == 2 && one_in(r, 2);
+    plan->observers = one_in(r, 6);
+    plan->staged_bytes = PICK(r, 0, 100, 300);
+    plan->calls_per_s = 10;
+    use_core(plan, r);
+    draw_rollouts(plan, r, PICK(r, 1, 2, 3));
+    const struct sim_plan recipes = *plan;
+    for (size_t i = 0; i < recipes.steps_n; i++)
+        if (sim_action_is_rollout(recipes.steps[i].action) && one_in(r, 3))
+            draw_faults_in_recipe(plan, r, recipes.steps[i]);
+    if (one_in(r, 4))
+        add_step(plan, r, PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_SET_ROLE, SIM_DO_RESTORE),
+                 below(r, plan->members), 7000, 1000);
+}
+
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)
 {
     static void (*const scenarios[])(struct sim_plan *, struct zn_rand *) = {
@@ -897,6 +941,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_timers_and_tasks,
         draw_growing_state,
         draw_snapshots_in_transactions,
+        draw_service_upgrades,
         draw_slow_shard_move,
         draw_damaged_shared_wal,
         draw_running_source,
@@ -909,6 +954,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_growing_state,
         draw_damaged_files,
         draw_snapshots_in_transactions, /* twice, because other seeds rarely get there */
+        draw_service_upgrades,
         draw_small_disks,
         draw_timers_and_tasks,
         draw_failing_snapshots,
@@ -1046,6 +1092,8 @@ void sim_swarm_draw_core(struct sim_plan *plan)
         plan->fills_records || one_in(&r, 4))
         return;
     use_core(plan, &r);
+    if (one_in(&r, 3))
+        draw_rollouts(plan, &r, 1);
 }
 
 void sim_swarm_draw_runner(struct sim_plan *plan)

@@ -11,6 +11,8 @@
 #include "sim/leadership.h"
 #include "sim/model.h"
 #include "sim/program.h"
+#include "sim/rollouts.h"
+#include "sim/rows.h"
 #include "sim/verdict.h"
 #include "sim/work.h"
 
@@ -101,7 +103,7 @@ static uint64_t size_limit(void)
     uint64_t groups_n = sim_is_sharded() ? sim_world.plan->logs : 1;
     return groups_n * (2 * (uint64_t)ballast_bytes() + sim_model_bytes_max() + SPARE_BYTES) +
            sim_world.plan->body_bytes + 2 * (uint64_t)sim_world.plan->growth_bytes +
-           (sim_uses_core() ? SIM_WORK_BYTES_MAX : 0);
+           (sim_uses_core() ? SIM_WORK_BYTES_MAX + SIM_ROWS_BYTES_MAX : 0);
 }
 
 static void exceed_limit(zmqnet_txn *txn)
@@ -218,6 +220,8 @@ static int transact(struct sim_host_log *log, const struct zmqnet_request *reque
     }
     default: break;
     }
+    if (sim_uses_core())
+        sim_rows_write(log, txn);
     log->reply = append_to_list(txn, request, body, stored);
     if (may_fill() && sim_one_in(32))
         fill_to(txn, size_limit());
@@ -231,6 +235,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     sim_program_enter(log, "execute");
     sim_program_check_state(log, "executes a request");
     sim_program_check_version(log, request->version);
+    sim_rollouts_check_code(log, txn, "executes a command");
     if (log->raft && zmqnet_raft_txn(log->raft))
         SIM_FAIL(CALLBACK, log->host, "can read the records beside its transaction");
     int code;
@@ -264,6 +269,7 @@ void sim_transactions_check_reader(const struct sim_host_log *log, zmqnet_txn *t
         zmqnet_txn_delete(txn, NULL, 0) != ZMQNET_ESTATE ||
         zmqnet_txn_rollback(txn, zmqnet_txn_savepoint(txn)) != ZMQNET_ESTATE)
         SIM_FAIL(TRANSACTION, log->host, "log %u: a reader can write", log->number);
+    sim_rollouts_check_code(log, txn, "reads");
     const struct stored stored = check_records(log, txn, "in a read");
     if (!is_same_list(&stored.state, &log->state))
         SIM_FAIL(LINEARIZABLE, log->host, "log %u: a reader sees records that are not applied",
@@ -276,6 +282,7 @@ static int query(const struct zmqnet_query *asked, const void **reply, size_t *r
 {
     struct sim_host_log *log = arg;
     const struct sim_body *body = sim_program_receive(log->host, asked->body, asked->body_bytes);
+    sim_rollouts_check_code(log, asked->txn, "answers a query");
     int code = sim_program_answer(asked, reply, reply_bytes, log);
     if (body->view) {
         sim_history_state(log, &log->state);
@@ -410,6 +417,9 @@ static void after_entry(struct sim_host_log *log, const struct sim_effects *effe
     const struct stored stored = check_records(log, txn, "after an entry");
     log->now.records_n = count_all_records(txn);
     sim_work_check_records(log, txn);
+    sim_rollouts_check_records(log, txn, entry->index, stored.state.length);
+    if (effects->is_staged)
+        sim_rollouts_note_staged(log);
     check_time(log, effects);
     if (is_same_list(&stored.state, &log->state)) {
         check_unchanged(log, effects);
@@ -452,6 +462,7 @@ static void after_load(struct sim_host_log *log, const struct zmqnet_snapshot *s
     log->now.records_n = count_all_records(txn);
     log->now.entry_time_us = 0;
     sim_work_check_records(log, txn);
+    sim_rollouts_check_records(log, txn, snapshot->index, stored.state.length);
     sim_program_end_load(log, snapshot, stored.state);
 }
 

@@ -21,6 +21,7 @@
     X(DELIVERY, "delivery")       /* whitebox/delivery_hooks.c */                                  \
     X(TRANSACTION, "transaction") /* transactions.h */                                             \
     X(WORK, "work")               /* work.h */                                                     \
+    X(UPGRADE, "upgrade")         /* rollouts.h */                                                 \
     /* Only the client that owns a session uses it, and that client confirms only appends whose */ \
     /* outcome it knows. */                                                                        \
     X(SESSION, "session")                                                                          \

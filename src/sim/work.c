@@ -8,6 +8,7 @@
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
+#include "sim/rollouts.h"
 #include "sim/verdict.h"
 
 #define TIMERS 12
@@ -35,6 +36,7 @@ enum kind { TIMER = 'T', TASK = 'J', KEY = 'K', PERIODIC = 'P' };
 struct ticket {
     uint8_t kind, slot;
     uint8_t number[4]; /* tells the ticket from others in the same slot */
+    uint8_t version;   /* of its writer. It comes last, where migrations find it */
 };
 
 /* A time of the log, and how often the log's time had gone back by then. */
@@ -57,6 +59,7 @@ struct task {
 struct key {
     struct moment stored;
     uint32_t number; /* of the ticket */
+    uint32_t version;
     int code;
     uint64_t reply;
 };
@@ -73,7 +76,7 @@ struct effects {
     uint64_t success_us; /* the start of the last run whose success must count, or 0 */
 };
 
-enum function { FIRE, SHORT_TASK, LONG_TASK, TICK, FUNCTIONS };
+enum function { FIRE, KEYED, SHORT_TASK, LONG_TASK, TICK, FUNCTIONS };
 
 /* What is known of a log at one replica. */
 static struct replica {
@@ -126,7 +129,8 @@ static bool is_quiet(void)
 
 static struct ticket ticket_of(enum kind kind, uint32_t slot, uint32_t number)
 {
-    struct ticket ticket = {(uint8_t)kind, (uint8_t)slot, {0}};
+    uint32_t version = sim_release_of(sim_this_host()->now.release)->version;
+    struct ticket ticket = {(uint8_t)kind, (uint8_t)slot, {0}, (uint8_t)version};
     memcpy(ticket.number, &number, sizeof number);
     return ticket;
 }
@@ -136,6 +140,14 @@ static uint32_t number_of(const struct ticket *ticket)
     uint32_t number;
     memcpy(&number, ticket->number, sizeof number);
     return number;
+}
+
+static void check_meaning(const struct sim_host_log *log, const struct ticket *ticket)
+{
+    uint32_t version = sim_release_at(log)->version;
+    if (sim_since_of(ticket->version) != sim_since_of(version))
+        SIM_FAIL(UPGRADE, log->host, "log %u: code of version %u gets a body (%c) of version %u",
+                 log->number, version, ticket->kind, ticket->version);
 }
 
 static bool get(zmqnet_txn *txn, enum kind kind, uint32_t slot, void *value, size_t bytes)
@@ -299,6 +311,7 @@ static int fire(struct sim_host_log *log, const struct zmqnet_request *request, 
         SIM_FAIL(WORK, log->host,
                  "log %u: timer %u fires, but it has fired, or was replaced or cancelled",
                  log->number, number_of(ticket));
+    check_meaning(log, ticket);
     uint64_t due_us = timer.absolute_us;
     /* A reset does not undo that a delay has passed. Only the pause of a retry starts again. */
     if (due_us == 0 && !(was_claimed[timer.number] && has_rewound_since(log, timer.set)))
@@ -308,8 +321,7 @@ static int fire(struct sim_host_log *log, const struct zmqnet_request *request, 
                  timer.number, due_us - request->time_us);
     if (phase == AS_PLANNED && is_quiet() && deaths_n < sim_world.plan->deadly_timers) {
         deaths_n++;
-        sim_world.deadly_timer.host = log->host;
-        sim_event_set(&sim_world.deadly_timer.event, sim_now_us());
+        sim_aim_kill(log->host);
         sim_sleep(1);
     }
     put(txn, TIMER, ticket->slot, NULL, 0);
@@ -352,26 +364,39 @@ static int call_with_key(struct sim_host_log *log, const struct zmqnet_request *
                          zmqnet_txn *txn, const struct ticket *ticket)
 {
     struct replica *replica = replica_of(log);
+    uint32_t version = sim_release_at(log)->version;
+    int code =
+        zmqnet_txn_enter_versioned(txn, "keyed", ticket->version, sim_since_of(ticket->version));
+    if (code != 0)
+        return code;
+    check_meaning(log, ticket);
     struct key key;
     bool was_used = get(txn, KEY, ticket->slot, &key, sizeof key);
     bool is_dated = was_used && !has_rewound_since(log, key.stored);
     bool has_expired = is_dated && request->time_us > key.stored.time_us + KEY_AGE_US;
     ZN_SOMETIMES(has_expired, "an idempotency key is used again after it has expired");
-    replica->is_repeat = zmqnet_txn_is_repeat(txn, request, &(char){(char)('a' + ticket->slot)}, 1);
+    struct zmqnet_request call = *request;
+    call.body_bytes = offsetof(struct ticket, version);
+    replica->is_repeat = zmqnet_txn_is_repeat(txn, &call, &(char){(char)('a' + ticket->slot)}, 1);
     if (replica->is_repeat) {
         if (!was_used || has_expired)
             SIM_FAIL(WORK, log->host, "log %u: key %u is new or has expired, but has an outcome",
                      log->number, ticket->slot);
         replica->expected = key;
-        if (key.number != number_of(ticket))
+        if (key.code == 0 && key.version < sim_since_of(version))
+            replica->expected.code = ZMQNET_CODE_RESULT_GONE;
+        else if (key.number != number_of(ticket))
             replica->expected.code = ZMQNET_CODE_KEY_REUSED;
+        ZN_SOMETIMES(replica->expected.code == ZMQNET_CODE_RESULT_GONE,
+                     "the result of an idempotency key is from before a migration");
         return 0;
     }
     if (is_dated && !has_expired && !may_be_evicted(log, txn, &key))
         SIM_FAIL(WORK, log->host, "log %u: key %u has lost its outcome after %" PRIu64 " us",
                  log->number, ticket->slot, request->time_us - key.stored.time_us);
     replica->reply = sim_random_below(UINT32_MAX);
-    key = (struct key){present(log, request), number_of(ticket), draw_ending(txn), replica->reply};
+    key = (struct key){present(log, request), number_of(ticket), version, draw_ending(txn),
+                       replica->reply};
     put(txn, KEY, ticket->slot, &key, sizeof key);
     return key.code;
 }
@@ -385,7 +410,8 @@ void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *
     const struct key *first = &replica->expected;
     bool has_reply =
         reply_bytes == sizeof first->reply && memcmp(reply, &first->reply, reply_bytes) == 0;
-    if (code != first->code || (code != ZMQNET_CODE_KEY_REUSED && !has_reply))
+    bool needs_reply = code != ZMQNET_CODE_KEY_REUSED && code != ZMQNET_CODE_RESULT_GONE;
+    if (code != first->code || (needs_reply && !has_reply))
         SIM_FAIL(WORK, log->host, "log %u: a repeat gets another outcome than the first call",
                  log->number);
 }
@@ -418,6 +444,7 @@ static int run_long(zmqnet_task *task, void *log);
 
 static const struct zmqnet_function functions[FUNCTIONS] = {
     [FIRE] = {"fire", ZMQNET_FUNCTION_COMMAND, .attempts = 2},
+    [KEYED] = {.name = "keyed"},
     [SHORT_TASK] = {"short", ZMQNET_FUNCTION_TASK, .attempts = 6, .run = run_short,
                     .timeout_ms = SHORT_TIMEOUT_MS, .concurrency = 2},
     [LONG_TASK] = {"long", ZMQNET_FUNCTION_TASK, .run = run_long, .timeout_ms = 2 * LONG_MS_MAX,
@@ -471,6 +498,7 @@ static int run_task(zmqnet_task *task, const struct sim_host_log *log, enum func
 
 static int run_short(zmqnet_task *task, void *log)
 {
+    check_meaning(log, task->body);
     return run_task(task, log, SHORT_TASK, sim_one_in(2) ? 0 : sim_random_below(200));
 }
 
@@ -570,13 +598,20 @@ int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
     struct zmqnet_function declared[FUNCTIONS];
     memcpy(declared, functions, sizeof declared);
     declared[TICK].interval_ms = plan->periodic_ms;
+    uint32_t since = sim_since_of(sim_release_at(log)->version);
+    declared[FIRE].since = declared[KEYED].since = declared[SHORT_TASK].since = since;
     *replica_of(log) = (struct replica){0};
     const struct zmqnet_core_options options = {.functions = declared, .functions_n = FUNCTIONS};
-    int rc = zn_task_pool_open(&log->now.pool, &options, diag);
+    int rc = zn_task_pool_open_undescribed(&log->now.pool, &options, diag);
     if (rc != 0)
         return rc;
-    struct zn_core_limits *limits =
-        &zn_service_driver_release(zn_task_pool_driver(log->now.pool))->limits;
+    struct zn_release *release = zn_service_driver_release(zn_task_pool_driver(log->now.pool));
+    rc = sim_rollouts_describe(log, release, diag);
+    if (rc != 0)
+        return rc;
+    if (log->number > 0)
+        zn_task_pool_set_sibling(log->now.pool, log[-1].now.pool);
+    struct zn_core_limits *limits = &release->limits;
     if (plan->work_batch != 0)
         limits->batch_max = limits->scan_max = plan->work_batch;
     if (plan->keys_max != 0)

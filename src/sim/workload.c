@@ -14,6 +14,7 @@
 #include "sim/transactions.h"
 #include "sim/verdict.h"
 #include "sim/watchers.h"
+#include "zmqnet_service.h"
 
 #define SLACK_US (150 * ZN_MS) /* beyond a deadline: for threads to wake, and a sync */
 #define PROBE_US (300 * ZN_MS)
@@ -293,6 +294,12 @@ static bool take_refusal(struct call *call, const zmqnet_result *result)
     return true;
 }
 
+/* The leader's release cannot run on the data. That is definite, but counts as a failure. */
+static bool is_postponed(const zmqnet_result *result)
+{
+    return sim_uses_core() && result->status == 0 && result->code == ZMQNET_CODE_NOT_YET;
+}
+
 static uint64_t failed_appends_n[SIM_LOGS_MAX];
 
 uint64_t sim_workload_failed_appends(unsigned log) { return failed_appends_n[log]; }
@@ -312,7 +319,7 @@ static bool is_at_outsider(const struct call *call)
 static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
-    int status = result->status;
+    int status = is_postponed(result) ? ZMQNET_EAPPLY : result->status;
     if (call->kind == APPEND && !call->is_blocking)
         sim_program_enter(call->at, "done");
     if (take_refusal(call, result))
@@ -328,6 +335,11 @@ static void appended(const zmqnet_result *result, void *arg)
         sim_verdict_count(SIM_PROGRESS_APPENDS);
         call->acked = true;
         append_from_done(call);
+    } else if (is_postponed(result)) {
+        if (call->body->append.position != 0)
+            SIM_FAIL(NEVER, call->at->host, "call %" PRIu64 " must wait, but was applied",
+                     call->body->id);
+        call->body->was_refused = true;
     } else if (status != ZMQNET_EUNKNOWN && status != ZMQNET_EREPLY) {
         if (call->retries > 0)
             SIM_FAIL(NEVER, call->at->host, "a retry ends as %s", zmqnet_error_name(status));

@@ -119,6 +119,19 @@ unsigned sim_count_log_members(void)
     return sim_rules_count_log_members(&cluster);
 }
 
+void sim_aim_fault(const struct sim_step *step, uint64_t delay_us)
+{
+    sim_world.aimed_fault.step = *step;
+    sim_event_set(&sim_world.aimed_fault.event, sim_now_us() + delay_us);
+}
+
+void sim_aim_kill(const struct sim_host *host)
+{
+    const struct sim_step kill = {
+        .action = SIM_DO_KILL, .target = host->number, .role = ZMQNET_ROLE_MEMBER};
+    sim_aim_fault(&kill, 0);
+}
+
 const char *sim_log_name(unsigned log) { return log_names[log]; }
 
 unsigned sim_log_named(const char *name)

@@ -21,6 +21,9 @@
  *   watchers.c    the blocking queries of programs
  *   transactions.c the transactional variant of program.c
  *   work.c        its timers, tasks and idempotency keys
+ *   rollouts.c    its migrations, and the checks of a rollout
+ *   rows.c        the data that releases migrate and index
+ *   releases.c    what each release adds, and what is wrong with it
  *   availability.c says which calls must succeed
  *   model.c       random reads and writes of records, and what they must return
  *   program.c     the replicated state machine, and the handler of messages
@@ -167,6 +170,7 @@ struct sim_incarnation {
     struct sim_process *process;
     uint64_t started_us;
     uint32_t version; /* the version that was installed when the process started */
+    unsigned release; /* the same for the release of a service (releases.h) */
     bool is_other_program;
     unsigned logs_n; /* number of logs that the process opens */
     zmqnet_node *node;
@@ -193,6 +197,7 @@ struct sim_host {
     bool enabled;                           /* the service manager keeps the process running */
     bool replace, restore, restore_as_copy; /* options with which the host opens its logs */
     uint32_t version, announced_version;    /* versions of the installed program */
+    unsigned release;                       /* the installed release of a service */
     bool has_other_program;
     bool omits_log; /* the program does not open the last log */
     /* Some version of the peers file has made the host a member or an observer. Otherwise the
@@ -227,11 +232,10 @@ struct sim_world {
     struct sim_machine *console; /* the operator's machine, which has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
     uint64_t harmed_until_us;    /* the same, without SIGTERM and bursts, but with recipes' kills */
-    /* A timer's command sets this event, and the nemesis then kills the process of `host`. */
     struct {
         struct sim_event event;
-        const struct sim_host *host;
-    } deadly_timer;
+        struct sim_step step;
+    } aimed_fault;         /* sim_aim_fault() */
     uint64_t disturbed_us; /* when a process last started or stopped, or a recipe ended */
     /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
      * about a divergence is not a false alarm. */
@@ -295,6 +299,11 @@ unsigned sim_count_role(enum zmqnet_role role);
 unsigned sim_count_log_members(void);
 /* Returns the cluster as the operator's peers file describes it now. */
 struct sim_cluster sim_world_cluster(void);
+
+/* Lets a callback of the program ask the nemesis for a fault. It replaces a fault that is still
+ * waiting, and does not happen while the nemesis is suspended. */
+void sim_aim_fault(const struct sim_step *step, uint64_t delay_us);
+void sim_aim_kill(const struct sim_host *host);
 
 /* Returns the host of the running thread, or NULL if the thread runs at the operator's console. */
 static inline struct sim_host *sim_this_host(void)

@@ -11,6 +11,7 @@
  *   keys.c         keys are rotated and revoked
  *   redeploy.c     a changed program gives an entry another result
  *   upgrades.c     versions, rollbacks, and programs that do not fit the log
+ *   rollouts.c     a service gets a release with migrations or indexes
  *   idle_shards.c  shards fail over while they are idle, or hang
  *   readiness.c    shards break, and their replicas must not report that they are ready
  *   shards.c       machines of a sharded log come and go
@@ -52,6 +53,11 @@ void sim_recipe_roll_back(struct sim_host *host);
 void sim_recipe_roll_back_and_lead(struct sim_host *host);
 void sim_recipe_start_other_program(struct sim_host *host);
 void sim_recipe_start_with_foreign_state(struct sim_host *host);
+
+/* ---- rollouts.c ---- */
+
+void sim_recipe_roll_out(struct sim_host *target, const struct sim_step *step);
+void sim_recipe_start_canary(struct sim_host *host);
 
 /* ---- keys.c ---- */
 

@@ -33,6 +33,7 @@ static struct sim_effects describe(const struct zn_state_machine *machine, uint6
         .entry.time_us = entry->time_us,
         .is_first = (effects.flags & ZN_EFFECTS_FIRST) != 0,
         .is_last = (effects.flags & ZN_EFFECTS_LAST) != 0,
+        .is_staged = !(effects.flags & (ZN_EFFECTS_LAST | ZN_EFFECTS_RETRY)),
         .resets_time = (effects.flags & ZN_EFFECTS_RESETS_TIME) != 0,
         .code = effects.outcome.code,
         .reply = effects.outcome.reply,
