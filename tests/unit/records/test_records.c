@@ -469,3 +469,88 @@ CASE(a_read_set_covers_long_keys_and_many_ranges)
     (void)zn_txn_end(&txn, 1, NULL, 0);
     zn_read_set_free(&reads);
 }
+
+/* ---- drafts ---- */
+
+static struct zn_tree copy;
+static struct zn_draft draft;
+static const struct zmqnet_key_range everything;
+
+/* Makes `txn` a draft on a copy of 100 records. */
+static void begin_draft(uint64_t bytes_max)
+{
+    fill(100);
+    zn_txn_shrink(&txn);
+    txn = (struct zmqnet_txn){0};
+    copy = zn_tree_clone(&records.now.published);
+    draft = (struct zn_draft){.bytes_max = bytes_max};
+    zn_txn_begin_draft(&txn, &copy, &draft);
+}
+
+static void end_draft(void)
+{
+    zn_txn_release_replaced(&txn);
+    zn_tree_assert_invariants(&copy);
+    zn_tree_free(&copy);
+    assert_int_equal(records.now.published.bytes, 100 * RECORD_BYTES);
+}
+
+CASE(a_draft_counts_its_work_and_keeps_no_copy_of_its_writes)
+{
+    begin_draft(UINT64_MAX);
+    quota.bytes_max = 1;
+    for (struct zmqnet_record record = {0}; zmqnet_txn_next(&txn, &everything, &record);)
+        assert_int_equal(zmqnet_txn_put(&txn, record.key, record.key_bytes, zeros, 200), 0);
+    assert_int_equal(delete_number(1000), 0);
+    assert_int_equal(copy.bytes, 100 * (RECORD_BYTES + 100));
+    assert_int_equal(txn.undo_n + txn.writes.n, 0);
+    assert_true(draft.visited_n == 100 && draft.written_n >= 100 && draft.touches_n >= 200);
+    end_draft();
+}
+
+CASE(a_draft_keeps_the_records_that_it_replaces_until_they_are_released)
+{
+    struct zmqnet_record record;
+    begin_draft(UINT64_MAX);
+    assert_int_equal(zmqnet_txn_put(&txn, "key", 3, "first", 5), 0);
+    assert_true(zmqnet_txn_get(&txn, "key", 3, &record));
+    assert_int_equal(zmqnet_txn_put(&txn, "key", 3, "other", 5), 0);
+    zmqnet_txn_delete(&txn, "key", 3);
+    assert_memory_equal(record.value, "first", 5);
+    assert_int_equal(txn.undo_n, 2);
+    zn_txn_release_replaced(&txn);
+    assert_int_equal(txn.undo_n, 0);
+    end_draft();
+}
+
+CASE(a_cancelled_draft_ends_its_scans_and_fails)
+{
+    struct zmqnet_record record = {0};
+    begin_draft(UINT64_MAX);
+    assert_true(zmqnet_txn_next(&txn, &everything, &record));
+    draft.is_cancelled = true;
+    assert_false(zmqnet_txn_next(&txn, &everything, &record));
+    assert_int_equal(txn.error, ZMQNET_ECLOSED);
+    assert_int_equal(put_number(1000), ZMQNET_ECLOSED);
+    end_draft();
+}
+
+CASE(a_runaway_draft_fails)
+{
+    uint64_t n = 100;
+    begin_draft(200 * RECORD_BYTES);
+    while (put_number(n) == 0)
+        assert_true(n++ <= 200);
+    assert_int_equal(txn.error, ZMQNET_ENOSPACE);
+    end_draft();
+}
+
+CASE(a_draft_cannot_roll_back)
+{
+    begin_draft(UINT64_MAX);
+    uint64_t savepoint = zmqnet_txn_savepoint(&txn);
+    assert_int_equal(put_number(1000), 0);
+    assert_int_equal(zmqnet_txn_rollback(&txn, savepoint), ZMQNET_ESTATE);
+    assert_int_equal(txn.error, ZMQNET_ESTATE);
+    end_draft();
+}
