@@ -290,6 +290,7 @@ AROUND_FRAGMENTS = {
         int append(zmqnet_node *node, const char *entry, zmqnet_result *result) { int rc; {} return rc; }""",
     "transactions": """
         #include <string.h>
+        #include <zmqnet_service.h>
         #include <zmqnet_test.h>
         enum { QUEUE_IS_EMPTY = 1 };
         #include <stdlib.h>
@@ -298,7 +299,7 @@ AROUND_FRAGMENTS = {
         int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply, size_t *reply_bytes, void *arg);
         int query(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes, void *arg);
         zmqnet_test_generator random_request;
-        {} {} {} {} {}""",
+        {} {} {} {} {} {}""",
     "several-logs": """
         struct { zmqnet_raft *raft; } users, paris;
         int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes, void *arg);
