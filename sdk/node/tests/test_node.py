@@ -173,13 +173,14 @@ LEFT_OUT = {
     "openBackup() stands for it": [r"backup\..*"],
     "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
     "the definition of a service, and the context of its calls, stand for it": [
-        r"(core_options|function|task|timer)\..*",
+        r"(core_options|function|migration|stored_work|task|timer)\..*",
+        "migrate_work",
         "(raft_call|query).authority",
         "timer_set",
         "timer_cancel",
         "task_enqueue",
         "task_wait",
-        "txn_enter",
+        "txn_enter(_versioned)?",
         "txn_is_repeat",
     ],
     "the command `zmqnet` does this": [

@@ -142,6 +142,8 @@ COUNTERPARTS = {
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
     "txn_is_repeat": "a service looks up the idempotency key of each call by itself",
+    "txn_enter_versioned": "each call carries its version and its function's `since` by itself",
+    "migrate_work": "a migration has `data.work()`",
     "task_wait": "a task is interrupted or cancelled, so it need not ask",
     "service_list_work service_retry_work service_discard_work service_reset_clock": "the command `zmqnet` does this",
     "raft_txn": "a service reads its records only in queries",
