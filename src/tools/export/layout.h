@@ -71,7 +71,7 @@ bool zn_layout_next_work(struct zn_export *x, struct zn_work_row *work);
 struct zn_call_outcome {
     struct zn_span key;
     int64_t time_us, code;
-    uint32_t version; /* as in struct zn_key_outcome */
+    uint32_t version;                           /* as in struct zn_key_outcome */
     struct zn_span hashes[ZN_FINGERPRINTS_MAX]; /* in `digits`; the second may be absent */
     struct zn_span reply;                       /* any bytes */
     char digits[ZN_FINGERPRINTS_MAX][ZN_FINGERPRINT_DIGITS];

@@ -77,7 +77,8 @@ static const char *const notes[ZN_VERBS_N] = {
         "selected items, one per line.\n" STATES_NOTE,
     [ZN_VERB_retry] =
         "\nPass either ids, --call or --all. The two options select the failing and suspended\n"
-        "items, and are never read from the environment.\n",
+        "items, and are never read from the environment. The id `migration` ends the pause\n"
+        "after a failed migration.\n",
     [ZN_VERB_discard] =
         "\nPass either ids, --call or --all. These options and --state are never read from the\n"
         "environment. An id selects its item in any state.\n" STATES_NOTE,

@@ -129,7 +129,7 @@ TEST(bytes_are_those_recorded)
     CHECK(CHECKSUM_RESPONSE, .checksum_response = {sender, 11, 12, 13, {14, 15, 16}});
     CHECK(QUORUM, .quorum = {11});
     CHECK(QUORUM_RESPONSE, .quorum_response = {11, true, false});
-    CHECK(HEALTH_REPORT, .health_report = {true, 11});
+    CHECK(HEALTH_REPORT, .health_report = {true, 11, -2});
     CHECK(PROPOSE_REFUSED, .propose_refused = {{11, 12}, ZN_REFUSAL_NO_SPACE, 13});
     CHECK(SNAPSHOTTING, );
     CHECK(QUIESCE, .quiesce = {11, 12});
