@@ -31,7 +31,7 @@ function transactionsOf(executor, release, runner, { definition, isPaused, recor
         const store = new Store(native, log);
         try {
             const { code, reply } = withExcuse(true, () => run(request, store));
-            return code === 0 ? reply : { code, reply };
+            return code === 0 && typeof reply === "string" ? reply : { code, reply };
         } catch {
             const reply = "the call has thrown something that cannot even be printed";
             return { code: CODE_FAILED, reply };
