@@ -979,7 +979,7 @@ def test_a_table_is_a_mapping():
         2: Job(priority=3),
     }
     do(sandbox, lambda s: s.jobs.clear())
-    assert records(sandbox).keys() == {layout.SCHEMA, layout.REVISION}
+    assert records(sandbox).keys() == {layout.SCHEMA, layout.REVISION, b"m"}
 
 
 def test_an_index_follows_a_change_from_false_to_zero():
@@ -1413,7 +1413,7 @@ def record_release(fields):
         (
             field_release("int"),
             field_release("str"),
-            r"S.f\[\] is stored as integer, but this release has string. .* migration",
+            r"S.f\[\] is stored as integer, but this release has string. .*migration",
         ),
         (field_release("int"), field_release("float"), "stored as integer"),
         (field_release("Optional[int]"), field_release("int"), "stored as integer or null"),

@@ -279,6 +279,7 @@ class Definition:
             else:
                 self.fields[name] = Field(name, key, self.stored.compile(field.annotation, path))
                 default = self._default_of(self.fields[name], field, states)
+                self.fields[name].default = to_json(default)
                 self.described[key] = {"type": self.fields[name].codec.type, "default": default}
         for name, index in members.items():
             if isinstance(index, Index):
