@@ -228,6 +228,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(BACKUP, "backup", OPERATOR, 0)                                                               \
     X(OVERLAPPING_BACKUPS, "overlapping-backups", OPERATOR, 0)                                     \
     X(BACKUP_FAILOVER, "backup-failover", OPERATOR, 0)                                             \
+    /* With amount=1 and `core`, the service is migrated between the backup and the restore. */    \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
     /* amount=2 restarts a shard empty instead of restoring it. */                                 \
     X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4)                                             \

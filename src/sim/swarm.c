@@ -927,9 +927,12 @@ static void draw_service_upgrades(struct sim_plan *plan, struct zn_rand *r)
     for (size_t i = 0; i < recipes.steps_n; i++)
         if (sim_action_is_rollout(recipes.steps[i].action) && one_in(r, 3))
             draw_faults_in_recipe(plan, r, recipes.steps[i]);
+    unsigned host = below(r, plan->members);
     if (one_in(r, 4))
-        add_step(plan, r, PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_SET_ROLE, SIM_DO_RESTORE),
-                 below(r, plan->members), 7000, 1000);
+        add_step(plan, r, PICK(r, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_SET_ROLE), host, 7000,
+                 1000);
+    else if (one_in(r, 4))
+        add_exact(plan, SIM_DO_RESTORE, host, 7000, 1000, 1);
 }
 
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)

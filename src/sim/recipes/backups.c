@@ -153,6 +153,11 @@ void sim_recipe_restore(const struct sim_host *source, enum sim_action how)
             has_leaders ? sim_keeper_of(log, source) : find_keepers(log, &survivors).hosts[0];
         floors[log] = sim_command_backup(keeper, log, has_leaders);
     }
+    if (sim_world.recipe.action == SIM_DO_RESTORE && sim_world.recipe.amount == 1 &&
+        sim_uses_core()) {
+        const struct sim_step upgrade = {.action = SIM_DO_ROLL_OUT, .amount = SIM_RELEASE_MIGRATES};
+        sim_recipe_roll_out(sim_other_member(NULL), &upgrade);
+    }
     restore_backups(
         0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
 }
