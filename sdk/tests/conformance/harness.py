@@ -57,6 +57,13 @@ def _launcher(language):
     return [sys.executable, HERE / "drivers/driver.py"], environment
 
 
+def start_program(mesh, language, name, *args):
+    """Starts a program of programs/ with the same package as a driver."""
+    (interpreter, driver), environment = _launcher(language)
+    program = (driver.parent.parent / "programs" / name).with_suffix(driver.suffix)
+    return mesh.spawn(interpreter, program, *args, extra_env=environment)
+
+
 class Driver:
     """A process that runs one service, in a sandbox or as a replica. `before` is put in front of
     its command."""
