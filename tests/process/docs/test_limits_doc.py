@@ -329,7 +329,6 @@ def test_the_limits_of_services_are_those_of_both_packages():
         f"`run_timeout` and another {seconds('deadline', 'GRACE'):g} s",
         f"{constant('deadline', 'QUARANTINE_QUERIES_MAX'):,}",
         f"{constant('values', 'COLLISION_SECONDS_MAX', ['python']):g} s",
-        f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s",
         f"{timer_seconds:g} s",
         f"{constant('methods', 'KEY_MAX', ['python'])} characters",
         f"{constant('catalog', 'BATCH_RECORDS_MAX'):,}, or {1000 * seconds('catalog', 'BATCH'):g} ms of work",
