@@ -518,7 +518,7 @@ def test_a_rolling_deploy_migrates_the_data():
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
 
 
-def test_a_class_that_misreads_joins_only_as_a_voter():
+def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
         assert programs["bravo"]("shop.call(Shop.add, 'tea')") == "1"
@@ -526,11 +526,7 @@ def test_a_class_that_misreads_joins_only_as_a_voter():
         wrong = Program(
             mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'"
         )
-        wait_until(
-            lambda: wrong.proc.err.matching("not ready.*is stored as integer"), 60, "the reason"
-        )
-        assert not wrong.proc.out.all()
-        wrong.proc.kill()
+        assert "is stored as integer" in wrong.answer()
         assert (
             Program(mesh, V1, "name='alpha', data_dir='empty'")("shop.call(Shop.add, 'tea')") == "2"
         )

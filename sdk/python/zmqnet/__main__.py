@@ -54,7 +54,7 @@ def make_parser() -> Parser:
     p = add(
         data.export,
         "write a running service or a backup as JSON Lines",
-        "The file includes timers, tasks, idempotency keys, the version, and fields that the class lacks.",
+        "The file includes timers, tasks, idempotency keys, the version and unused fields.",
     )
     add_target(p)
     p.add_argument("file", metavar="FILE", help="the file to write, or - for standard output")

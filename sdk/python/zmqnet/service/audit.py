@@ -182,8 +182,8 @@ class Audit:
                     raise Mismatch(f"has a key that {mismatch.problem}") from None
                 if table.prefix + encoded != key:
                     raise Mismatch(
-                        f"has a key that is not encoded as {table.key.name}. In a migration, copy the "
-                        "rows to a table from data.create_table(name, key=...)"
+                        f"has a key that is not encoded as {table.key.name}. In a migration, "
+                        "copy the rows to a table from data.create_table(name, key=...)"
                     )
                 reader.decode(table.row, text)
             except Mismatch as mismatch:
@@ -223,4 +223,4 @@ class Audit:
             except Mismatch as mismatch:
                 yield f"the {kind} {item['id']} could not run: {mismatch}"
         for (kind, name), count in missing.items():
-            yield f"this release does not have {name}, so its {kind}s would wait ({count:,} are stored)"
+            yield f"this release does not have {name}, so its {count:,} stored {kind}s would wait"

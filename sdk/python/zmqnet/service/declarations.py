@@ -117,7 +117,7 @@ class IndexType:
         self.paths: list[list[Field]] = []  # for each part, the fields that lead to its value
         parts = [self._add_part(column) for column in columns]
         self.is_unique = is_unique
-        # This identifies the index. It has no name, so renaming an index in the class costs nothing.
+        # This identifies the index. It has no name, so renaming it in the class costs nothing.
         self.declaration = to_json(
             {"table": table.stored_name, "unique": is_unique, "parts": parts}
         )

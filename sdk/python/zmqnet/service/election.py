@@ -10,7 +10,7 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
   4. While a dedicated process is there, only that is eligible.
-  5. A process whose release cannot start leaves, if other code is there to take the replica back."""
+  5. A process whose release cannot start leaves, if other code can take the replica back."""
 
 from __future__ import annotations
 
@@ -213,7 +213,7 @@ class Election:
         return self._has_won
 
     def announce(self, schemas: dict[str, Json]) -> None:
-        """The replica in this process is ready. `schemas` has those of the services that it executes."""
+        """The replica in this process is ready, and executes the services in `schemas`."""
         if schemas != self._announced:
             self._write("replica.json", {**self._code._asdict(), "schemas": schemas})
             self._locks.take(READY)

@@ -12,13 +12,13 @@ from .. import _native as lib
 from .values import HALF_PAIR, TEXT_KINDS, Json, Mismatch, Type, show
 
 SCHEMA = b"s"
-REVISION = b"r"  # changes with the schema or the manifest, so a call need not read those
+REVISION = b"r"  # a short record that changes with the schema or the manifest
 FIELD = b"f"
 TABLE = b"t"
 INDEX = b"i"
 PART = b"p"  # of a long line, during an import
-# The service core (src/service/core/store.h) owns the keys that begin with b, c, e, k, m, n, q and w.
-# It also writes the schema and the revision.
+# The service core (src/service/core/store.h) writes the schema and the revision. It also owns the
+# keys that begin with b, c, e, k, m, n, q and w.
 
 # The first byte of an ascending part that is a time. src/records/key_part.h describes the parts.
 INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])

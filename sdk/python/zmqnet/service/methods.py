@@ -401,11 +401,11 @@ def migration(version: int) -> typing.Callable[[typing.Callable[[StoredData], No
         parameters = inspect.signature(function).parameters
         if len(parameters) != 1 or "self" in parameters:
             raise TypeError(
-                f"{function.__qualname__} must have the single parameter `data: zmqnet.StoredData`. "
+                f"{function.__qualname__} must have one parameter, `data: zmqnet.StoredData`. "
                 "A migration has no `self`, because it must still work after the classes have "
                 'changed again. Convert the plain rows, as in data.table("orders").update(convert)'
             )
-        # The module's hash covers the helper functions, and the digest covers a function from exec().
+        # The module's hash covers helper functions. The digest covers a function from exec().
         source = read_code(Migration, function.__globals__).hash + function.__qualname__
         digest = hashlib.sha256(source.encode() + digest_of(function.__code__))
         return Migration(version, function, digest.hexdigest())

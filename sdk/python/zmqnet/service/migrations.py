@@ -25,6 +25,7 @@ from .values import AnyJson, Json, Mismatch, Type, dump, from_text, show
 
 WRITES_PER_RELEASE = 64  # after so many writes, the replaced records are freed
 SCALARS = frozenset((str, int, bool, type(None)))
+Converter = typing.Callable[[typing.Any], typing.Any]
 ANY: Type = [{"kind": "any"}]
 
 
@@ -117,9 +118,9 @@ class StoredData:
     def create_table(self, name: str, key: object = None) -> None:
         """Declares the type of a table's keys, as in `key=datetime` or `key=tuple[str, Decimal]`.
 
-        Only keys that contain bytes, a Decimal, a datetime, a time or a timedelta need this, because
-        they do not sort as their JSON does. It does nothing if the table exists with such keys.
-        Raises TypeError if the table has rows with another encoding."""
+        Only keys that contain bytes, a Decimal, a datetime, a time or a timedelta need this,
+        because they do not sort as their JSON does. It does nothing if the table exists with such
+        keys. Raises TypeError if the table has rows with another encoding."""
         type_ = ANY
         if key is not None:
             codec = Compiler(Use.KEY).compile(key, f"the key of {name}")
@@ -237,8 +238,8 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
         self._name = name
         self._prefix = layout.table_prefix(name)
 
-    def update(self, convert: typing.Callable[[typing.Any], typing.Any], /) -> None:  # type: ignore[override]
-        """Replaces each row by convert(row). The function may change its argument, and return it."""
+    def update(self, convert: Converter, /) -> None:  # type: ignore[override]
+        """Replaces each row by convert(row). The function may change the row in place."""
         if not callable(convert):
             raise TypeError("update() needs a function that returns the new row")
 
@@ -377,13 +378,13 @@ class StoredWork:
     def set_timer(
         self, key: str | None, when: datetime.datetime | Duration, args: dict[str, typing.Any]
     ) -> None:
-        """Adds a timer for this command, as zmqnet.set_timer() does. The arguments are plain JSON."""
+        """Adds a timer for this command, as zmqnet.set_timer() does. `args` is plain JSON."""
         key = None if key is None else check_key(key)
         delay_us, time_us = times_us(when, "the delay of a timer")
         self._data._store.set_timer(key, delay_us, time_us, self._function, self._body(args))
 
     def enqueue(self, args: dict[str, typing.Any]) -> str:
-        """Adds a task for this function, and returns its id. The arguments are plain JSON."""
+        """Adds a task for this function, and returns its id. `args` is plain JSON."""
         return self._data._store.enqueue(self._function, self._body(args))
 
     def _body(self, args: Json) -> bytes:

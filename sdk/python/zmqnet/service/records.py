@@ -30,8 +30,8 @@ class Field:
         self.codec = codec
         self.factory = factory  # of the default that the class declares
         self.is_required = is_required
-        # The JSON of its default, if that is constant. For a stored field, this is the value that it
-        # has where it is absent, and Record.bind() replaces it by that of the stored schema.
+        # The JSON of its default, if that is constant. For a stored field, this is its value where
+        # it is absent, and Record.bind() replaces it by that of the stored schema.
         self.default: bytes | None = None
 
     def is_default(self, json: Json) -> bool:

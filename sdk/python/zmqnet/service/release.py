@@ -46,7 +46,7 @@ def check_format(name: str, schema: Json) -> None:
 def merge(
     definition: Definition, schema: Json, changed: typing.Container[int] = ()
 ) -> tuple[Fields, Merger]:
-    """The stored fields, with those that the class adds. See Merger for `changed`. Raises Misfit."""
+    """The stored fields, with those that the class adds. Raises Misfit."""
     name, version = definition.name, schema["version"]
     check_format(name, schema)
     if definition.version < version:

@@ -169,8 +169,8 @@ def check_upgrades(
     directory  Has one file for each release: *.json from Sandbox.save(), an export as *.jsonl, or a
                backup as *.backup. Only the rows, timers and tasks in these files are tested.
     program    The name of the service in the backups, if that is not the name of the class.
-    unused     The fields that may stay in the data although the class lacks them, as the error names
-               them, such as "Shop.orders[].note".
+    unused     The fields that may stay in the data although the class lacks them, as the error
+               names them, such as "Shop.orders[].note".
 
     Raises AssertionError with the problems of each file: a refusal, a failed migration, a record or
     stored work that the class cannot read, a field that the class lacks, or a default that differs
