@@ -227,10 +227,10 @@ def test_a_migration_that_exhausts_the_heap_does_not_kill_every_leader(three):
             if cluster[name].proc.code is not None:
                 cluster.restart(name, greedy)
         return all(
-            cluster[name].proc.err.matching("^zmqnet: Bank: ") for name in ("alpha", "bravo")
+            cluster[name].proc.err.matching("2 attempts.*were lost") for name in ("alpha", "bravo")
         )
 
-    wait_until(has_backed_off, 120, "the release backs off")
+    wait_until(has_backed_off, 60, "the release backs off")
     assert deposit(cluster["charlie"], 1) == 101
     assert attempts_n(three) == 2
 
