@@ -213,12 +213,9 @@ class RunningService {
 
     /* As RunningReplica.tend(). */
     async tend() {
-        const last = this.#report;
-        this.#report = addon.rolloutReport(...this.runner.log) ?? last;
-        const { standing, why, isReady, isFatal } = this.#report;
+        this.#report = addon.rolloutReport(...this.runner.log) ?? this.#report;
+        const { why, isReady, isFatal } = this.#report;
         if (isFatal) throw errorOf(STATUS.ECONFIG, why);
-        if (standing !== last.standing && HINDERED.includes(standing))
-            printError(`${this.name}: ${why}`);
         if (isReady && this.#isReviewDue()) await this.#review();
         // Calls need a quorum too, so the service is not ready until the schema could be read.
         this.isReady ||= Boolean(isReady && this.schema);

@@ -162,8 +162,8 @@ def test_a_rollback_after_a_failed_migration_loses_no_write(three):
     assert deposit(cluster["bravo"], 20) == 120
 
     def is_reported():
-        done = three.zmqnet("status")
-        return done.code != 0 and "SyntaxError" in done.out + done.err
+        out = three.zmqnet("status").out
+        return "migration_failed" in out and "SyntaxError" in out
 
     wait_until(is_reported, 60, "the failure is reported")
     cluster["charlie"].proc.kill()  # so alpha must still vote
