@@ -14,11 +14,13 @@
 #include "log/host/log.h"
 #include "os/clock.h"
 #include "os/file.h"
+#include "os/memory.h"
 #include "os/worker.h"
 #include "service/core/scheduler.h"
 
 /* While nothing happens, most turns of the log skip the rollout. */
 #define TURN_US (50 * ZN_MS)
+#define TRIM_US (250 * ZN_MS)
 #define CLONE_TIMEOUT_MS 2000
 #define BACKUPS_DIRECTORY "upgrades" /* beside the log's data directory */
 #define BACKUPS_KEPT 2
@@ -57,7 +59,7 @@ struct zn_rollout_driver {
     struct job job;
     struct zn_writer step;
     struct zn_rollout_report logged;
-    uint64_t next_turn_us;
+    uint64_t next_turn_us, next_trim_us;
     bool was_closing, has_failed;
 
     pthread_mutex_t lock;   /* protects the remaining members */
@@ -330,6 +332,16 @@ static void log_change(struct zn_rollout_driver *driver, const struct zn_rollout
         zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "release.refused", "%s", report->why);
 }
 
+/* The clone shrinks while the staged records grow. But other threads allocate those records, so
+ * glibc does not reuse the clone's pages for them, and the process would pay for both copies. */
+static void return_freed_pages(struct zn_rollout_driver *driver, uint64_t now_us)
+{
+    if (driver->rollout.sent != ZN_STEP_PUBLISH || now_us < driver->next_trim_us)
+        return;
+    zn_memory_trim();
+    driver->next_trim_us = now_us + TRIM_US;
+}
+
 static void take_turn(struct zn_rollout_driver *driver, const struct zn_extension_facts *log,
                       bool is_closing)
 {
@@ -343,6 +355,7 @@ static void take_turn(struct zn_rollout_driver *driver, const struct zn_extensio
     if (driver->is_detached || atomic_load(&driver->options.raft->calls->is_closed))
         return;
     send_step(driver);
+    return_freed_pages(driver, log->now_us);
     (void)zn_worker_take(&driver->worker);
     if (driver->job_state == JOB_IDLE && zn_worker_is_idle(&driver->worker))
         prepare_job(driver, log);
