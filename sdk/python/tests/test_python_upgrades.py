@@ -179,11 +179,11 @@ def test_a_migration_adds_less_memory_than_four_times_the_records():
     convert = 'rows.update(lambda row: {**row, "cents": 100 * int(row["euros"])})'
     with Mesh(run=0) as mesh:
         old = Program(mesh, release(row))
-        assert old("[shop.call(Shop.add, Row('12'), 2000) for _ in range(30)][-1]") == "60000"
+        assert old("[shop.call(Shop.add, Row('12'), 2000) for _ in range(100)][-1]") == "200000"
         size = int(old("shop.client.status('solo').logs['Shop'].records_bytes"))
         old.end()
         old = Program(mesh, release(row))
-        assert old("shop.call(Shop.count)") == "60000"
+        assert old("shop.call(Shop.count)") == "200000"
         before = peak_bytes(old)
         old.end()
         new = Program(mesh, release(row, migration(convert)))

@@ -90,8 +90,7 @@ def rehearse(
     try:
         deploy_on(world, service)
     except Error as error:
-        error.args = (f"the deploy would fail: {error}",)
-        raise
+        raise type(error)(f"the deploy would fail: {error}") from error.__cause__
     seconds, peak_bytes = time.monotonic() - since, memory_bytes("VmHWM") - memory_before
 
     store, limit = world.read(), records_bytes_max or lib.default_records_limit()
