@@ -321,6 +321,29 @@ def test_absent_fields_get_the_defaults_with_which_they_were_added():
     ]
 
 
+def test_an_export_says_which_idempotency_keys_are_older_than_a_migration():
+    def till(since):
+        @dataclasses.dataclass
+        class Till:
+            total: int = 0
+
+            @zmqnet.command(since=since)
+            def add(self) -> None:
+                self.total += 1
+
+            if since:
+                cents = zmqnet.migration(since)(lambda data: None)
+
+        return Till
+
+    for key, cls in ("old", till(None)), ("new", till(2)):
+        with start(cls) as service:
+            service.using(key=key).call(cls.add)
+            exported = proc.run(env.ZMQNET, "--data", "data", "export", "-", cwd=os.getcwd()).jsons
+    keys = {line["key"]: line.get("version") for line in exported if "hashes" in line}
+    assert (exported[0]["version"], keys) == (2, {"old": 1, "new": None})
+
+
 def test_hostile_names_never_hide_other_data(caplog):
     def stored_as(names, cls):
         return [(f"f{i}", typing.Annotated[cls, zmqnet.StoredAs(n)]) for i, n in enumerate(names)]

@@ -265,6 +265,7 @@ def test_the_extension_uses_only_the_stable_abi():
         *("_Py_Dealloc", "_Py_NoneStruct", "_Py_TrueStruct", "_Py_FalseStruct"),
         *("_Py_BuildValue_SizeT", "_PyObject_CallFunction_SizeT", "_PyObject_CallMethod_SizeT"),
         *("_PyArg_ParseTuple_SizeT", "_PyArg_ParseTupleAndKeywords_SizeT"),
+        *("_PyArg_Parse_SizeT", "_Py_VaBuildValue_SizeT"),
     }
 
 

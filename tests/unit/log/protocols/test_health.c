@@ -137,3 +137,15 @@ TEST(a_hiccup_is_no_backlog)
     after(20 * ZN_MS, 1, 50000, 11);
     assert_false(is_report_due());
 }
+
+TEST(a_release_that_cannot_execute_is_not_ready_but_serves_and_reports_each_preference)
+{
+    begin();
+    facts.is_release_unready = true;
+    assert_health(ZN_UNREADY_RELEASE, true);
+    for (facts.preference = -2; facts.preference <= 1; facts.preference++) {
+        assert_false(health_report().is_impaired);
+        assert_true(is_report_due());
+        assert_false(is_report_due());
+    }
+}

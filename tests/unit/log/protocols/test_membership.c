@@ -321,3 +321,20 @@ TEST(a_former_member_accepts_no_unlisted_members_when_it_is_wanted_again)
     assert_true(zn_roster_needs_unlisted(&roster));
     zn_roster_close(&roster);
 }
+
+TEST(the_best_release_that_can_take_over_gets_the_leadership)
+{
+    struct zn_membership membership = {0};
+    struct zn_membership_facts facts = begin_caught_up(true);
+    facts.preference[1] = 1;
+    facts.preference[2] = 2;
+    assert_int_equal(zn_membership_step(&membership, &facts).transfer_to, 2);
+    assert_int_equal(zn_membership_step(&membership, &facts).transfer_to, ZN_NO_SLOT);
+    facts.now_us += 2 * ZN_RAFT_ELECTION_US;
+    facts.progress[2].is_impaired = true;
+    assert_int_equal(zn_membership_step(&membership, &facts).transfer_to, 1);
+    facts.now_us += 2 * ZN_RAFT_ELECTION_US;
+    roster.replicas[1].is_up = false;
+    assert_int_equal(zn_membership_step(&membership, &facts).transfer_to, ZN_NO_SLOT);
+    zn_roster_close(&roster);
+}
