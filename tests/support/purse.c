@@ -34,7 +34,10 @@
 static const struct zmqnet_key_range rows = {.prefix = "row/", .prefix_bytes = 4};
 static uint32_t version;
 
-static long long setting(const char *name) { return getenv(name) ? atoll(getenv(name)) : 0; }
+static long long setting(const char *name)
+{
+    return strtoll(getenv(name) ? getenv(name) : "0", NULL, 10);
+}
 
 static long long get_number(zmqnet_txn *txn, const char *key)
 {
@@ -42,13 +45,14 @@ static long long get_number(zmqnet_txn *txn, const char *key)
     char text[32] = "";
     if (zmqnet_txn_get(txn, key, strlen(key), &record))
         snprintf(text, sizeof text, "%.*s", (int)record.value_bytes, (const char *)record.value);
-    return atoll(text);
+    return strtoll(text, NULL, 10);
 }
 
 static int put_number(zmqnet_txn *txn, const char *key, long long number)
 {
     char text[32];
-    return zmqnet_txn_put(txn, key, strlen(key), text, (size_t)sprintf(text, "%lld", number));
+    return zmqnet_txn_put(txn, key, strlen(key), text,
+                          (size_t)snprintf(text, sizeof text, "%lld", number));
 }
 
 static void add_rows(zmqnet_txn *txn, long long n)
@@ -56,7 +60,8 @@ static void add_rows(zmqnet_txn *txn, long long n)
     static const char value[1000];
     char key[32];
     for (long long i = (long long)zmqnet_txn_count(txn, &rows); n > 0; n--, i++)
-        zmqnet_txn_put(txn, key, (size_t)sprintf(key, "row/%08lld", i), value, sizeof value);
+        zmqnet_txn_put(txn, key, (size_t)snprintf(key, sizeof key, "row/%08lld", i), value,
+                       sizeof value);
 }
 
 /* ---- calls ---- */
@@ -66,7 +71,8 @@ static const char *balance_key(void) { return version >= 3 ? "cents" : "balance"
 static int reply_balance(zmqnet_txn *txn, const void **reply, size_t *reply_bytes)
 {
     char text[64];
-    int n = sprintf(text, "%lld %s", get_number(txn, balance_key()), version > 1 ? "ct" : "EUR");
+    int n = snprintf(text, sizeof text, "%lld %s", get_number(txn, balance_key()),
+                     version > 1 ? "ct" : "EUR");
     return zmqnet_raft_copy_reply(text, (size_t)n, reply, reply_bytes);
 }
 
@@ -87,7 +93,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     if (is_deposit) {
         put_number(txn, balance_key(), get_number(txn, balance_key()) + number);
     } else if (strcmp(verb, "later") == 0) {
-        size_t n = (size_t)sprintf(line, "0 deposit %lld", number);
+        size_t n = (size_t)snprintf(line, sizeof line, "0 deposit %lld", number);
         zmqnet_timer_set(
             txn, &(struct zmqnet_timer){.command = "deposit", .body = line, .body_bytes = n});
     } else if (strcmp(verb, "fill") == 0) {
