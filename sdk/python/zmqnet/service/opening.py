@@ -123,9 +123,10 @@ def open(
     the `decimal` context.
 
     Raises TypeError if the class cannot be a service. Raises Error if the replica cannot start, or
-    if `ready_timeout` expires. If the class does not fit the stored data, or its migration fails,
-    open() raises Error at the only voter, and where another worker can take the replica back. Any
-    other replica keeps voting, and open() keeps waiting."""
+    if `ready_timeout` expires. It also raises Error if the class does not fit the stored data, or
+    if its migration fails, unless other replicas need this one's vote. Such a replica keeps
+    voting, and open() keeps waiting. A worker always raises that Error if a worker with other code
+    can take the replica back."""
     options = dict(locals())
     return open_all(options.pop("service"), **options)[service]
 
