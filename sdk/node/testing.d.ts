@@ -60,8 +60,8 @@ export function sandbox<Commands extends Methods, Queries extends Methods>(
 ): Sandbox<Commands, Queries>;
 
 /**
- * Upgrades each `.json` or `.jsonl` file that {@link SandboxBase.save} has written to the directory,
- * as for a customer who skips all releases in between.
+ * Upgrades each `.json` or `.jsonl` file that {@link SandboxBase.save} has written to the
+ * directory, as for a customer who skips all releases in between.
  *
  * @throws {AssertionError} if the directory has no such file. Otherwise the error lists, for each
  * file: a refusal, a failed migration, changed defaults, and data that the definition does not know

@@ -50,8 +50,8 @@ export function storedArguments(definition, body) {
     }
 }
 
-/* Checks the arguments now, because later there is no caller who could be told. Those of a migration
- * are checked after the last migration, which may still convert them. */
+/* Checks the arguments now, because later there is no caller who could be told. Those of a
+ * migration are checked after the last migration, which may still convert them. */
 function bodyOf({ definition, isMigration }, kind, name, args) {
     const noun = kind === "task" ? "task" : "command";
     if (kind === "timer" && definition.tasks.has(name))

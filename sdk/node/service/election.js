@@ -190,8 +190,8 @@ export class Election {
         return this.#hasWon;
     }
 
-    /* The replica in this process is ready. `schemas` are those of the services that it executes, by
-     * their names. */
+    /* The replica in this process is ready. `schemas` are those of the services that it executes,
+     * by their names. */
     announce(schemas) {
         const all = Object.values(schemas);
         const isKnown = (schema, i) => schema === this.#announced[i];

@@ -300,7 +300,7 @@ export class Host {
 
     async #tend(replica) {
         await replica.tend();
-        // Without an older worker to take it back, the replica stays, because it may be needed to vote.
+        // Unless an older worker takes it back, the replica stays, because its vote may be needed.
         if (!this.#isReady && replica.obstacle && this.#election.hasPredecessor)
             throw replica.obstacle;
         this.#waitsFor = replica.waitsFor;

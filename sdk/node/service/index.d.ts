@@ -878,7 +878,7 @@ export interface Rehearsal {
     /** For how many milliseconds commands would wait for the migrations. The backup and the
      * replication of the result add to that. */
     pause: number;
-    /** The most memory that this process has used so far, with its copy of the data. */
+    /** What the upgrade has added to the memory of this process, at most. */
     peakMemoryBytes: number;
     /** The size of the data after the upgrade. */
     finalBytes: number;
@@ -891,9 +891,10 @@ export interface Rehearsal {
 
 /**
  * Tries an upgrade on a copy of the data in this process, and changes nothing. An installer should
- * call it before it stops the installed release. The migrations block the event loop.
+ * call it before it replaces the installed release. The migrations block the event loop.
  *
- * @param source a backup, an export, or the data directory of a running replica
+ * @param source a backup, an export, or a data directory. Of a replica that is not running, the
+ * last snapshot is read
  * @param options as for {@link open}
  * @throws {MeshError} if the definition would be refused, or the source cannot be read
  * @throws {Failed} if a migration fails

@@ -256,7 +256,7 @@ class StoredTable {
                     `the function for update() of ${this.#name} has returned nothing. It must ` +
                         "return the row. To remove rows, use deleteWhere()",
                 );
-            // The function may itself have written or deleted the row, so `text` may be out of date.
+            // `text` is out of date if the function has itself written or deleted the row.
             const record = this.#attempt.store.get(storeKey);
             this.#write(storeKey, keyText, row, record && splitRow(record)[1]);
         }

@@ -72,17 +72,26 @@ function isExport(path) {
     return start.toString() === "{";
 }
 
-async function copyRunning(dataDir, program) {
+function copyStopped(dataDir, program) {
+    const log = join(dataDir, "log", `raft-${program}`);
+    const snapshots = fs.readdirSync(log).filter((file) => /^snapshot-.*[0-9a-f]$/.test(file));
+    if (snapshots.length > 0) return readBackup(join(log, snapshots.sort().at(-1)), program);
+    throw errorOf(
+        STATUS.ECONFIG,
+        `the replica in ${dataDir} is not running, and has no snapshot. Start the installed ` +
+            "release, or name a backup",
+    );
+}
+
+async function copyDirectory(dataDir, program) {
+    if (!servicesIn(dataDir).includes(program))
+        throw errorOf(STATUS.ECONFIG, `${dataDir} is not a data directory of ${program}`);
     let client;
     try {
         client = new Client(null, { dataDir, log: program });
     } catch (error) {
         if (error.status !== STATUS.ENEVERSENT) throw error;
-        throw errorOf(
-            STATUS.ECONFIG,
-            `no replica is running in ${dataDir}. Rehearse before you stop the installed ` +
-                "release, or pass one of its backups",
-        );
+        return copyStopped(dataDir, program);
     }
     const directory = fs.mkdtempSync(join(tmpdir(), "zmqnet-"));
     try {
@@ -97,7 +106,7 @@ async function copyRunning(dataDir, program) {
 /* Returns a World with the data of a backup, an export, or the replica in a directory. */
 export async function copyOf(definition, source, program) {
     const stat = fs.statSync(source, { throwIfNoEntry: false });
-    if (stat?.isDirectory()) return copyRunning(source, program);
+    if (stat?.isDirectory()) return copyDirectory(source, program);
     return stat && isExport(source) ? loadExport(definition, source) : readBackup(source, program);
 }
 
@@ -105,7 +114,7 @@ export async function copyOf(definition, source, program) {
 export function rehearseOn(world, definition, limitBytes = undefined, servicesN = 1) {
     limitBytes ??= Math.floor(addon.defaultRecordsLimit() / servicesN);
     const [{ version }, bytesBefore] = [readSchema(world.store), world.bytes];
-    const startedAt = performance.now();
+    const [startedAt, residentBytes] = [performance.now(), process.memoryUsage.rss()];
     new Sandbox(definition, world);
     const duration = performance.now() - startedAt;
     const finalBytes = world.bytes;
@@ -114,7 +123,7 @@ export function rehearseOn(world, definition, limitBytes = undefined, servicesN 
         toVersion: definition.version,
         // Without a migration, the previous release serves while the new indexes are built.
         pause: version < definition.version ? duration : 0,
-        peakMemoryBytes: 1024 * process.resourceUsage().maxRSS,
+        peakMemoryBytes: Math.max(0, 1024 * process.resourceUsage().maxRSS - residentBytes),
         finalBytes,
         limitBytes,
         fits: finalBytes <= Math.max(limitBytes, bytesBefore),

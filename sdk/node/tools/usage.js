@@ -44,7 +44,7 @@ const SUBCOMMANDS = {
         options: ["program"],
         text: "Try a release and its migrations on a copy of the data.",
         more:
-            "SOURCE is a backup, an export, or the directory of a running replica. It reports " +
+            "SOURCE is a backup, an export, or a data directory. It reports " +
             "the pause, the peak memory and the final size, and exits with 1 if the release " +
             "does not fit the data.",
     },
