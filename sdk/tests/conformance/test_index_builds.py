@@ -167,16 +167,17 @@ def test_an_index_is_built_in_batches_during_writes_and_a_rolling_deploy(mesh, l
 def test_a_build_survives_the_death_of_its_leader(mesh, language):
     cluster, new = Cluster(mesh, language), with_index()
     items = Items(cluster.client)
-    for name in mesh.names:
-        cluster.restart(name, new)
+    builder = cluster.restart("alpha", new)
     items.write_around(cluster.run_batch())
     for _ in range(2):
+        # Commands have just run, so the leader has the old release.
         leader, before = cluster.log()["leader"], cluster.begin_batch()
-        cluster.restart(leader, new)
+        cluster.restart(leader, OLD)
         items.write_around(cluster.end_batch(before))
     cluster.open_gate()
-    for replica in cluster.replicas.values():
-        replica.ready()
+    builder.ready()
+    for name in "bravo", "charlie":
+        cluster.restart(name, new).ready()
     items.check_index()
 
 
