@@ -11,7 +11,7 @@ import { checkerOf } from "./foreign.js";
 import { KEY_BYTES_MAX, encodePart, endOf, indexPrefix, splitRow, tablePrefix } from "./layout.js";
 import { isTable, rowFieldsOf } from "./schema.js";
 import { Mismatch, at, halfPair, hasHalfPair, isPlainObject, readStored } from "./values.js";
-import { revive } from "./values.js";
+import { findRoundedInteger, revive } from "./values.js";
 
 const DUPLICATE = 409; // the code of a refusal by a unique index
 export const BATCH_MS = 20; // of work on an index, for which commands have to wait
@@ -26,10 +26,12 @@ export const announcementsOf = ({ members }) =>
 
 export class StoredIndex {
     #parts;
+    #rounded; // a default from Python, with which the entries would be wrong
 
     /* Takes an index of the request `manifest`. */
     constructor({ id, state, declaration }) {
         const { table, unique, parts } = JSON.parse(declaration);
+        this.#rounded = findRoundedInteger(declaration);
         this.id = id;
         this.table = table;
         this.prefix = indexPrefix(id);
@@ -71,6 +73,11 @@ export class StoredIndex {
 
     /* The key of an entry is this, followed by the key of the row. */
     keyOf(values) {
+        if (this.#rounded)
+            throw new ForeignOrder(
+                `the index on ${this.columns} of ${this.table} has the default ${this.#rounded}, ` +
+                    "which Node.js would round. The index is dropped when no member declares it",
+            );
         const encode = ({ order, descending }, i) => {
             if (order && typeof values[i] === "string")
                 throw new ForeignOrder(

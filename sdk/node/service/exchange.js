@@ -198,8 +198,8 @@ export function beginImport(store, definition, id, header, importsOlder) {
     checkFormat(definition.name, schema);
     checkVersion(definition, version, importsOlder);
     try {
+        checkConstants(fields);
         if (version === definition.version) schema.fields = merge(definition, schema);
-        else checkConstants(fields);
         new Catalog(schema);
     } catch (error) {
         if (error instanceof MeshError) throw error;

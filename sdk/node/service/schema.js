@@ -69,7 +69,6 @@ export function merge({ name, described }, schema) {
                 "If this is another service, give it its own name or data directory. If you have " +
                 "renamed the fields, keep their stored names with `storedAs`",
         );
-    checkConstants(schema.fields);
     return mergeFields(schema.fields, described, name);
 }
 
@@ -128,6 +127,7 @@ export function checkDefaults(store, storedFields, { name, described }) {
 export function compare(definition, store) {
     const { version, described } = definition;
     const schema = readSchema(store) ?? { format: FORMAT, fields: {} };
+    checkConstants(schema.fields);
     // A copy, because the result shares its objects with the definition.
     const fields = JSON.parse(JSON.stringify(merge(definition, schema)));
     for (const { table, name } of checkDefaults(store, schema.fields, definition)) {

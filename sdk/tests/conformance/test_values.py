@@ -245,7 +245,7 @@ def test_node_refuses_large_integers_in_keys_and_index_builds(site):
     for number in LARGE_INTEGERS:
         with fails(f"a stored key of rows has the integer {number}", "Failed"):
             node.query(op.keys(op.search("rows", str(number))))
-    with fails("by_value cannot be built.*has the integer"):
+    with fails("an index cannot be built.*has the integer"):
         site.run(
             "node", described | {"indexes": {"by_value": {"table": "rows", "fields": ["value"]}}}
         )
@@ -268,7 +268,7 @@ def test_node_does_not_round_a_default_of_python(site, default):
     site.run("python", service(default=default))
     with fails("the stored schema of note has a default"):
         site.run("node", service())
-    assert repr(site.run("python", service()).query(NOTE)) == repr(default)
+    assert repr(site.run("python", service(default=default)).query(NOTE)) == repr(default)
 
 
 def test_a_leader_in_node_does_not_round_the_schema_of_a_new_release(mesh):
@@ -277,11 +277,9 @@ def test_a_leader_in_node_does_not_round_the_schema_of_a_new_release(mesh):
     nodes[2].close()
     nodes[0].command(put(2))  # so that the replica in Python cannot win an election
 
-    python = Driver(mesh, "python")
-    python.send("open", service=service(default=ID), options=options_of(mesh.names[2]))
-    refusal = "the stored schema of note has a default"
-    wait_until(lambda: any(refusal in node.proc.err.text() for node in nodes), 50, "a refusal")
-    assert "1234567890123456800" not in mesh.zmqnet("query", '{"schema": null}').out
+    Driver(mesh, "python").open(service(default=ID), **options_of(mesh.names[2]))
+    assert str(ID) in mesh.zmqnet("query", '{"schema": null}').out
+    nodes[0].command(put(3))
 
 
 def test_a_client_in_node_refuses_a_result_that_it_would_round(site):
@@ -357,7 +355,9 @@ def test_the_large_numbers_of_node_keep_their_values(site, kind):
 def test_old_rows_keep_the_defaults_of_node(site):
     site.run("node", service(defaults={"visits": 5})).command(op.set("rows", "a", {"value": 1}))
     for language in "python", "node":
-        driver = site.run(language, service(defaults={"visits": 6}))
+        with fails("has changed from 5 to 6"):
+            site.run(language, service(defaults={"visits": 6}))
+        driver = site.run(language, service(defaults={"visits": 5}))
         assert driver.query(op.get("rows", "a")) == {"value": 1, "visits": 5}
 
 
