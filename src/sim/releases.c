@@ -82,5 +82,7 @@ struct sim_release *sim_release_new(const struct sim_release *previous, enum sim
 
 struct sim_release *sim_release_fix(const struct sim_release *flawed)
 {
-    return add_successor(flawed);
+    struct sim_release *fix = add_successor(flawed);
+    fix->skips_backup |= flawed->lacks_space;
+    return fix;
 }

@@ -48,6 +48,7 @@ struct sim_release {
     uint32_t strikes_n;
     uint64_t struck_us[2]; /* the last strike of its flaw, and the one before */
     bool has_failed, was_refused;
+    bool lacks_space; /* a disk that really fills had no room for its backup */
 };
 
 struct sim_release *sim_release_of(unsigned number);
@@ -60,7 +61,8 @@ static inline struct sim_release *sim_release_at(const struct sim_host_log *log)
 unsigned sim_releases_count(void);
 /* Returns a successor of `previous`. */
 struct sim_release *sim_release_new(const struct sim_release *previous, enum sim_release_kind kind);
-/* Returns a release that differs from `flawed` only in having no flaw. */
+/* Returns a release that has the version of `flawed`, but no flaw, and no backup that does not
+ * fit. */
 struct sim_release *sim_release_fix(const struct sim_release *flawed);
 
 /* Each second migration changes the meaning of the functions, and moves the rows to other keys.

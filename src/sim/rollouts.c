@@ -307,6 +307,8 @@ const char *sim_rollouts_poll(struct sim_host_log *log, struct zn_service_driver
     ZN_SOMETIMES(report->standing == ZN_STANDING_OUTDATED && log->leads_term != 0,
                  "an outdated replica leads");
     release->has_failed |= report->standing == ZN_STANDING_FAILED;
+    release->lacks_space |= sim_world.plan->disk_fills && !release->skips_backup &&
+                            strstr(report->why, "disk space that the log needs");
     release->was_refused |= report->standing == ZN_STANDING_REFUSED;
     if (report->standing == ZN_STANDING_REFUSED && !release->is_incompatible &&
         release->own_index != SIM_INDEX_UNIQUE_TAG)

@@ -124,7 +124,9 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
         return false;
 
     switch (step->action) {
-    case SIM_DO_ROLL_OUT_WITHOUT: return is_expendable;
+    case SIM_DO_ROLL_OUT_WITHOUT: /* behind a full link, a witness stands in for the other member */
+        return is_expendable &&
+               (sim_rules_count(cluster, ZMQNET_ROLE_WITNESS) == 0 || !sim_plan_strains_link(plan));
     case SIM_DO_RESHUFFLE:
     case SIM_DO_NEWCOMERS: return is_sharded && is_replica;
     case SIM_DO_BREAK_SHARDS: /* a replay runs no `execute` */

@@ -20,6 +20,7 @@ struct rollout {
     struct sim_host *first;  /* a member */
     struct sim_host *absent; /* is down until the others are done; may be NULL */
     bool is_at_once;
+    bool is_fix; /* some hosts run a release that fails, and so are not ready */
 };
 
 static bool takes_part(const struct rollout *rollout, const struct sim_host *host)
@@ -65,7 +66,7 @@ static bool is_hopeless(const struct sim_release *release, uint32_t patience)
 {
     if (release->flaw == SIM_FLAW_FORGETS_WORK)
         return release->has_failed;
-    return release->was_refused ||
+    return release->was_refused || release->lacks_space ||
            (release->flawed_attempts_n == SIM_ALWAYS && release->strikes_n >= patience);
 }
 
@@ -128,12 +129,12 @@ static bool roll_out_in_turn(const struct rollout *rollout, const struct sim_rel
     if (!await_start(rollout->first))
         return false;
     await_append("one member has the new release");
-    if (old->flaw == SIM_FLAW_NONE)
+    if (!rollout->is_fix)
         perhaps_meet_mishap(rollout, old);
     SIM_EACH_REPLICA (host) {
         if (!takes_part(rollout, host) || host == rollout->first)
             continue;
-        if (!rollout->absent && old->flaw == SIM_FLAW_NONE && sim_one_in(2))
+        if (!rollout->absent && !rollout->is_fix && sim_one_in(2))
             sim_command_wait();
         install(host, rollout->release);
         if (!await_start(host))
@@ -165,20 +166,23 @@ static void roll_back(struct rollout *rollout, struct sim_release *old)
     rollout->release = old;
 }
 
-/* A release that only forgets its timers may succeed at any moment, so it cannot be rolled back. */
 static void recover(struct rollout *rollout, struct sim_release *old)
 {
     const struct sim_release *bad = rollout->release;
     bool has_majority = !rollout->absent || !bad->was_refused; /* a refused replica exits */
     if (does_member_run(rollout, old) && has_majority)
         await_append("a member runs the old release");
-    if (bad->was_refused || (bad->flaw != SIM_FLAW_FORGETS_WORK && sim_one_in(2))) {
+    /* A release that may still succeed at any moment cannot be rolled back. */
+    bool may_succeed = bad->flaw == SIM_FLAW_FORGETS_WORK || bad->lacks_space;
+    if (bad->was_refused || (!may_succeed && sim_one_in(2))) {
         roll_back(rollout, old);
         return;
     }
-    rollout->release = sim_release_fix(bad);
-    if (!roll_out(rollout, bad))
-        SIM_FAIL(UPGRADE, NULL, "release %u has no flaw, but fails", rollout->release->number);
+    rollout->is_fix = true;
+    do {
+        bad = rollout->release;
+        rollout->release = sim_release_fix(bad);
+    } while (!roll_out(rollout, bad)); /* the first fix may have no room for its backup */
 }
 
 /* It returns with the release that it had, and must then be ready as long as another executes. */
@@ -206,7 +210,7 @@ static void finish(const struct rollout *rollout)
 
 void sim_recipe_roll_out(struct sim_host *target, const struct sim_step *step)
 {
-    if (sim_releases_count() + 2 > SIM_RELEASES_MAX)
+    if (sim_releases_count() + 3 > SIM_RELEASES_MAX)
         return;
     struct sim_release *old = sim_release_of(current);
     enum sim_release_kind kind = step->amount;
