@@ -38,6 +38,8 @@ class History:
         self._release = Release()
         self._rows, self._settings, self._timers = {}, {}, {}
         self.releases, self.writes = [], []
+        # The fields that a migration has written, and that a release has removed without one.
+        self.abandoned_fields, self._migrated_fields = set(), set()
         for change in self._add_table, self._add_table, self._add_setting:
             change()
         while len(self.releases) < releases_n:
@@ -139,6 +141,7 @@ class History:
         table, name, _, _ = self._field(needs_default=True)
         if name:
             self._forget_field(table, name)
+            self.abandoned_fields |= {name} & self._migrated_fields
 
     def _add_index(self):
         table, name, _, _ = self._field()
@@ -156,6 +159,7 @@ class History:
     def _fill(self, table, name, default):
         if default is not REQUIRED:
             self._migrate("fill", table, name, default)
+            self._migrated_fields.add(name)
 
     def _retype(self):
         table, name, type_, default = self._field()
@@ -170,6 +174,7 @@ class History:
         table, name, _, _ = self._field()
         if name:
             self._migrate("rename_field", table, name, new := self._name("f"))
+            self._migrated_fields.add(new)
             for fields in self._release.tables[table], *self._rows[table].values():
                 fields[new] = fields.pop(name)
             indexes = self._release.indexes

@@ -28,9 +28,12 @@ def paths_of(history):
     yield path
 
 
-def stored_data(file):
+def stored_data(file, ignored_fields):
     """The schemas may differ, because they remember the fields of the installed releases."""
-    lines = map(json.loads, file.read_text().splitlines())
+    lines = [json.loads(line) for line in file.read_text().splitlines()]
+    for line, name in itertools.product(lines, ignored_fields):
+        if line["type"] == "row":
+            line["value"].pop(name, None)
     return [line for line in lines if line["type"] != "schema"]
 
 
@@ -47,8 +50,11 @@ def test_every_path_gives_the_same_data(mesh, language):
 
     shown = iter(program.out.all())
     for seed, history in drawn.items():
-        first = stored_data(mesh.dir / f"{seed}-0.json")
+        # Node.js preserves a removed field in a replaced row only if an installed release has
+        # declared that field. It has no types from which it could tell that the field is unknown.
+        ignored = history.abandoned_fields if language == "node" else ()
+        first = stored_data(mesh.dir / f"{seed}-0.json", ignored)
         for number, path in enumerate(plan[seed]["paths"]):
             where = f"seed {seed}, releases {[release for release, _ in path]}"
             assert json.loads(next(shown)) == history.expected(), where
-            assert stored_data(mesh.dir / f"{seed}-{number}.json") == first, where
+            assert stored_data(mesh.dir / f"{seed}-{number}.json", ignored) == first, where
