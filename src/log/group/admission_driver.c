@@ -216,6 +216,18 @@ static uint64_t take_expected_wait_us(struct zn_round_driver *driver)
     return wait_us;
 }
 
+/* While the leader's release cannot execute, as during a migration, a command waits for that to
+ * end, or for the next leader. It is executed just before its deadline, so that the service core
+ * can tell its caller the reason. */
+static bool waits_for_release(const struct zn_group *group, const struct zn_admission_item *item)
+{
+    enum zmqnet_authority authority = item->command->authority;
+    return group->actor.extension &&
+           group->extension_state.executing_term != group->admission_driver.queue.term &&
+           (authority == ZMQNET_AUTHORITY_ORDINARY || authority == ZMQNET_AUTHORITY_TASK) &&
+           item->deadline_us > group->actor.now_us + ZN_RELEASE_ANSWER_US;
+}
+
 void zn_admission_driver_fill_round(struct zn_group *group)
 {
     struct zn_admission_queue *queue = &group->admission_driver.queue;
@@ -227,6 +239,8 @@ void zn_admission_driver_fill_round(struct zn_group *group)
     while (next && round->requests_n < requests_max) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
+        if (waits_for_release(group, item))
+            continue;
         const struct zn_round_request request = {item->command, item->deadline_us,
                                                  item->abandoned_us, item};
         if (zn_admission_is_too_late(queue, item, round->requests_n, start_us))

@@ -26,6 +26,8 @@
 #define ZN_ROUND_SLICE_MAX_US (50 * ZN_MS)
 /* The maximum number of uncommitted entries that a large, staged transaction may have. */
 #define ZN_STAGED_IN_FLIGHT_MAX 8
+/* A command stops waiting for the leader's release this long before its deadline. */
+#define ZN_RELEASE_ANSWER_US (3 * ZN_RAFT_HEARTBEAT_US)
 /* For how long the publication of a migration may wait for room in the log. */
 #define ZN_PUBLICATION_STALL_US (60 * ZN_SECOND)
 /* The maximum size of the unapplied entries in a leaderless backup. It is more than a follower

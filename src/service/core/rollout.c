@@ -102,6 +102,9 @@ static uint64_t backoff_left_us(const struct zn_rollout *r, const struct zn_atte
 {
     const struct zn_rollout_facts *facts = &r->facts;
     uint64_t pause_us = zn_deploy_backoff_us(attempts, &r->release->limits);
+    /* A sole voter ends after a failure, so no operator could shorten a long pause. */
+    if (facts->voters_n == 1 && attempts->error.n > 0)
+        pause_us = smaller(pause_us, r->release->limits.migration_backoff_us);
     uint64_t waited_us = facts->now_us - r->backoff_seen_us;
     uint64_t distance_us = facts->clock_us > attempts->ended_us
                                ? facts->clock_us - attempts->ended_us

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Upgrades of a service in C (support/purse.c), and what an operator sees of them."""
 
+import concurrent.futures
 import shutil
 
 import pytest
@@ -101,10 +102,17 @@ def test_a_running_migration_shows_its_progress():
         assert 'zmqnet_log_migration{log="purse"} 3\n' in metrics
         assert purse.zmqnet("wait", "--log", "-t", "1s").code != 0
 
-        for line in "1 deposit 7", "3 deposit 7":
-            assert purse.attempt(line)["code"] == NOT_YET
-        purse.fix()
-        assert purse.do("3 deposit 7") == "10007 ct"
+        # A command waits for the migration, and learns the reason if its time runs out.
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            waiting = pool.submit(purse.append, "3 deposit 7", "-t", "60s")
+            wait_until(
+                lambda: purse.append("1 deposit 7", "-t", "2s").json.get("code") == NOT_YET,
+                30,
+                "a command is refused",
+            )
+            assert not waiting.done()
+            purse.fix()
+            assert waiting.result().json["reply"] == "10007 ct"
 
 
 # ---- releases that do not fit the data ----
