@@ -250,9 +250,12 @@ static struct zn_rollout_facts gather_facts(const struct zn_rollout_driver *driv
         .arg = roster,
         .siblings = ZN_STAGE_DONE,
     };
-    for (int slot = 0; slot < roster->n; slot++)
-        facts.name_rank += roster->replicas[slot].member.role != ZMQNET_ROLE_NONE &&
-                           strcmp(roster->replicas[slot].name, self->name) < 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *other = &roster->replicas[slot];
+        enum zmqnet_role role = other->member.role;
+        facts.name_rank += role != ZMQNET_ROLE_NONE && strcmp(other->name, self->name) < 0;
+        facts.down_voters_n += zn_raft_is_voter(role) && other != self && !other->is_up;
+    }
     for (uint32_t i = 0; i < driver->cohort->n; i++)
         if (i != driver->position && driver->cohort->stages[i] < facts.siblings)
             facts.siblings = driver->cohort->stages[i];

@@ -80,7 +80,9 @@ class History:
         """Returns a table, a field or None, and the field's type and default. The field `id` stays,
         so that no row is empty."""
         fields = self._release.tables[table := self._table()]
-        names = [n for n in fields if n != "id" and not (needs_default and fields[n][1] is REQUIRED)]
+        names = [
+            n for n in fields if n != "id" and not (needs_default and fields[n][1] is REQUIRED)
+        ]
         name = self._random.choice(names) if names else None
         return table, name, *fields.get(name, (None, None))
 

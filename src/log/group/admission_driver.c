@@ -4,6 +4,7 @@
 #include "log/calls/limits.h"
 #include "log/calls/proposals.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/outbox.h"
 #include "log/group/room.h"
 #include "log/protocols/limits.h"

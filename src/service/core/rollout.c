@@ -194,12 +194,15 @@ static bool is_sole_voter(const struct zn_rollout *r)
     return r->has_caught_up && r->facts.is_full_member && r->facts.voters_n == 1;
 }
 
-/* A refusal is certain, so the replica should end, and thereby stop a rolling deploy. But one of
- * two voters must stay, or the previous release could not serve. */
+/* A refusal is certain, so the replica should end, and thereby stop a rolling deploy. But it stays
+ * while the previous release could not serve without its vote. */
 static void judge_refusal(struct zn_rollout *r, bool has_left_traces)
 {
+    const struct zn_rollout_facts *facts = &r->facts;
+    bool is_needed = facts->is_full_member && facts->voters_n > 1 &&
+                     facts->voters_n - facts->down_voters_n - 1 <= facts->voters_n / 2;
     set_standing(r, ZN_STANDING_REFUSED, ZN_STAGE_BLOCKED, ZN_PREFERENCE_VOTES);
-    r->report.is_fatal = !has_left_traces && !(r->facts.is_full_member && r->facts.voters_n == 2);
+    r->report.is_fatal = !has_left_traces && !is_needed;
 }
 
 static void look_for_failed_index(struct zn_rollout *r)

@@ -104,7 +104,8 @@ struct zn_rollout_facts {
     bool is_full_member;
     bool does_leader_execute; /* another replica leads, and does not say that it cannot execute */
     uint32_t voters_n;
-    uint32_t name_rank; /* the number of members whose names sort before that of this replica */
+    uint32_t down_voters_n; /* to which this replica is not connected */
+    uint32_t name_rank;     /* the number of members whose names sort before that of this replica */
     /* Returns whether the replica is a member that keeps the state. */
     bool (*is_member)(struct zn_slice name, const void *arg);
     const void *arg;

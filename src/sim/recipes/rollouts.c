@@ -169,8 +169,7 @@ static void roll_back(struct rollout *rollout, struct sim_release *old)
 static void recover(struct rollout *rollout, struct sim_release *old)
 {
     const struct sim_release *bad = rollout->release;
-    bool has_majority = !rollout->absent || !bad->was_refused; /* a refused replica exits */
-    if (does_member_run(rollout, old) && has_majority)
+    if (does_member_run(rollout, old))
         await_append("a member runs the old release");
     /* A release that may still succeed at any moment cannot be rolled back. */
     bool may_succeed = bad->flaw == SIM_FLAW_FORGETS_WORK || bad->lacks_space;

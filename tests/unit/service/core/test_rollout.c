@@ -36,7 +36,7 @@ static struct world {
     struct zn_sandbox log;
     struct member members[MEMBERS];
     int leader;
-    uint32_t voters_n;
+    uint32_t voters_n, down_voters_n;
     uint64_t now_us, clock_us;
     uint32_t migrations_n, backups_n;
     struct zn_core_manifest manifest;
@@ -211,6 +211,7 @@ static const struct zn_rollout_report *turn(int name)
         .does_leader_execute =
             name != w.leader && w.members[w.leader].rollout.preference == ZN_PREFERENCE_EXECUTES,
         .voters_n = w.voters_n,
+        .down_voters_n = w.down_voters_n,
         .name_rank = (uint32_t)name,
         .is_member = is_member,
         .siblings = m->siblings,
@@ -468,6 +469,9 @@ CASE(a_refused_release_leaves_no_trace)
         assert_true(turn(BRAVO)->is_fatal && !turn(BRAVO)->is_ready);
         assert_int_equal(digest(), before);
     }
+    w.down_voters_n = 1;
+    assert_false(turn(BRAVO)->is_fatal);
+    w.down_voters_n = 0;
     w.voters_n = 2;
     assert_false(turn(BRAVO)->is_fatal);
 }
@@ -649,6 +653,9 @@ CASE(a_failure_is_fatal_at_a_sole_voter)
     begin_attempt((struct program){.version = 2, .fault = FAILS});
     settle();
     assert_true(turn(BRAVO)->is_fatal);
+    pass(ZN_MINUTE);
+    settle();
+    assert_int_equal(turn(BRAVO)->retry_us, ZN_MINUTE); /* no operator could end a longer pause */
 }
 
 CASE(the_result_of_an_earlier_term_is_never_published)
