@@ -331,9 +331,10 @@ class RunningService:
         self.report = Report(*self.log.driver.report())
         if self.report.is_fatal:
             raise Error(self.report.why, lib.ECONFIG)
-        self.is_ready |= self.report.is_ready
         if self.report.is_ready and self._is_review_due():
             self._review()
+        # A replica without records counts as ready, even if it cannot reach the service.
+        self.is_ready |= self.report.is_ready and bool(self.schema)
         self._report_problem()
         if self.is_ready and (leadership := self.leadership):
             started_n = self._started[1] if self._started[0] is leadership else 0
@@ -374,7 +375,7 @@ class RunningService:
 
     def _is_review_due(self) -> bool:
         revision, report, at = self._reviewed
-        if (self._executor.revision, self.report) != (revision, report):
+        if not self.schema or (self._executor.revision, self.report) != (revision, report):
             return True
         return self._is_importing() and time.monotonic() > at + REVIEW_SECONDS
 
