@@ -61,8 +61,7 @@ def test_any_worker_gets_the_report_of_the_command(mesh, start):
 
 def test_a_program_gets_its_handle_before_the_service_is_ready(mesh, start):
     alpha = start("alpha", wait=False).ready()
-    health_with(alpha, ["not_set_up", "machine_down", "machine_down", "starting"])
-    mesh.reports("starting", "alpha", needs_person=False)
+    health_with(alpha, ["not_set_up", "machine_down", "machine_down"])
 
     def failure():
         with pytest.raises(CallError, match="^NoLeader: Shop is not ready: ") as raised:
@@ -87,7 +86,7 @@ def test_the_first_report_of_a_sole_replica_calls_nobody(mesh, language):
 
 def test_a_handle_that_never_became_ready_can_be_closed(start):
     alpha = start("alpha", wait=False).ready()
-    health_with(alpha, ["not_set_up", "machine_down", "machine_down", "starting"])
+    health_with(alpha, ["not_set_up", "machine_down", "machine_down"])
     alpha.close()
     with pytest.raises(CallError) as raised:
         alpha.ask("health")

@@ -145,6 +145,7 @@ def test_an_index_is_built_in_batches_during_writes_and_a_rolling_deploy(mesh, l
     for _ in range(2):
         items.write_around(cursor := cluster.run_batch())
     assert not builder.has_reply(), "a release is not ready until its index is complete"
+    mesh.reports("starting", first, needs_person=False)
 
     # Now only releases that do not declare the index are running.
     builder.proc.kill()
