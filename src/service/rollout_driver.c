@@ -327,7 +327,8 @@ static void log_change(struct zn_rollout_driver *driver, const struct zn_rollout
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "migration.started", "%s", report->why);
     else if (is == ZN_STANDING_FAILED)
         zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "migration.failed",
-                     "%s. This release tries again in %" PRIu64 " s", report->why,
+                     "%s. This release %s %" PRIu64 " s", report->why,
+                     report->is_fatal ? "tries again if it is started after" : "tries again in",
                      (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
     else if (is == ZN_STANDING_OUTDATED)
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "release.outdated", "%s", report->why);
