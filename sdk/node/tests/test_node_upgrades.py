@@ -185,6 +185,20 @@ def test_an_outdated_replica_restarts_and_votes_and_forwards_calls(three):
     assert outdated.proc.err.matching("version 2")
 
 
+def test_the_services_of_a_process_migrate_together_in_a_cluster(three):
+    def both(release):
+        return f"[bank({release}), bank({release}, {{ name: 'Other' }})]"
+
+    cluster = Cluster(three, both(1))
+    caller, releases = cluster["bravo"], "Promise.all(all.map((one) => one.release()))"
+    caller(ADA), caller(BOB.replace("s.", "all[1]."))
+    wait_for_line(cluster.restart("alpha", both(2)), "migration.failed log=Other")
+    assert deposit(caller, 1) == 101 and caller(releases) == [1, 1]
+    caller("all[1].remove({ name: 'bob' })")
+    cluster.restart("alpha", both(3)).opened()
+    assert deposit(caller, 1) == 102 and caller(releases) == [3, 3]
+
+
 def test_a_migration_that_blocks_the_event_loop_keeps_its_leader(three):
     cluster = Cluster(three, "bank()")
     caller = cluster["bravo"]
