@@ -93,6 +93,7 @@ ZMQNET_API uint64_t zmqnet_txn_count(zmqnet_txn *txn, const struct zmqnet_key_ra
  * ZMQNET_ETOOBIG   the key, the value or the transaction exceeds its limit
  * ZMQNET_ENOSPACE  the earlier writes of this transaction alone exceed the size limit of the store.
  *                  Apart from this case, the limit is checked only when `execute` returns
+ * ZMQNET_EINVAL    the key is "\xffzmqnetr", or is reserved by the service core (zmqnet_service.h)
  * ZMQNET_ENOMEM    the leader is out of memory
  * ZMQNET_ESTATE    the transaction is read-only
  * The transaction remembers a failed write, so `execute` need not check each result. All later

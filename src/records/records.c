@@ -107,6 +107,34 @@ int zn_records_apply(struct zn_records *records, const struct zn_effects *effect
     return rc;
 }
 
+static bool is_later_version(const void *revision, size_t bytes)
+{
+    return bytes >= 2 && memcmp(revision, "1 ", 2) != 0;
+}
+
+static bool is_migrated(const struct zn_tree *tree)
+{
+    const struct zn_kv *revision = zn_tree_get(tree, ZN_VERSION_KEY, sizeof ZN_VERSION_KEY - 1);
+    return revision && is_later_version(zn_kv_value(revision), revision->value_bytes);
+}
+
+bool zn_records_are_migrated(const struct zn_records *records)
+{
+    return is_migrated(&records->now.published);
+}
+
+bool zn_records_would_migrate(const struct zn_records *records, const struct zn_effects *effects)
+{
+    if (!(effects->flags & ZN_EFFECTS_LAST))
+        return false;
+    struct zn_reader writes = effects->writes;
+    for (struct zn_write write; zn_write_take(&writes, &write);)
+        if (zn_is_version_key(write.key, write.key_bytes) &&
+            is_later_version(write.value, write.value_bytes))
+            return true;
+    return !(effects->flags & ZN_EFFECTS_FIRST) && is_migrated(&records->staged);
+}
+
 void zn_records_clear(struct zn_records *records)
 {
     zn_records_image_free(&records->now);

@@ -58,6 +58,10 @@ void zn_records_clear(struct zn_records *records);
  *   ZMQNET_EPROTO  it continues a transaction that has not begun; the store is unchanged
  *   ZMQNET_ENOMEM  the store must not be used any more */
 int zn_records_apply(struct zn_records *records, const struct zn_effects *effects);
+/* These return whether the records have a later version than 1 (ZN_VERSION_KEY), or would get one
+ * from this entry. */
+bool zn_records_are_migrated(const struct zn_records *records);
+bool zn_records_would_migrate(const struct zn_records *records, const struct zn_effects *effects);
 /* Discards the staged writes, and releases the space that unfinished transactions have claimed.
  * Call it for the first entry of a term, because the new leader will not complete a transaction of
  * an earlier term. */

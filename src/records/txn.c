@@ -198,6 +198,10 @@ static int check_write(zmqnet_txn *txn, const void *key, size_t key_bytes, size_
         return zn_txn_fail(txn, ZMQNET_EINVAL,
                            "keys that begin with \"\\xffzmqnet\" are reserved for timers, tasks "
                            "and idempotency keys. Use another key");
+    if (txn->lacks_core && zn_is_version_key(key, key_bytes))
+        return zn_txn_fail(txn, ZMQNET_EINVAL,
+                           "the key \"\\xffzmqnetr\" is reserved for the version of the data. Use "
+                           "another key");
     if (key_bytes > ZMQNET_RECORD_KEY_MAX)
         return zn_txn_fail(txn, ZMQNET_ETOOBIG,
                            "a key is %zu bytes, but the limit is %u bytes. Use a shorter key",

@@ -18,6 +18,8 @@
 #ifndef ZN_RECORDS_TXN_H
 #define ZN_RECORDS_TXN_H
 
+#include <string.h>
+
 #include "records/diff.h"
 #include "records/effects.h"
 #include "records/quota.h"
@@ -27,6 +29,15 @@
 /* The keys that the service core uses in a service written in C. */
 #define ZN_RESERVED_PREFIX "\xffzmqnet"
 #define ZN_RESERVED_PREFIX_BYTES (sizeof ZN_RESERVED_PREFIX - 1)
+/* The core's revision (service/core/manifest.h), which begins with the version of the data and a
+ * space. A release that does not use the core has the version 1, and must also respect that
+ * record. */
+#define ZN_VERSION_KEY ZN_RESERVED_PREFIX "r"
+
+static inline bool zn_is_version_key(const void *key, size_t key_bytes)
+{
+    return key_bytes == sizeof ZN_VERSION_KEY - 1 && memcmp(key, ZN_VERSION_KEY, key_bytes) == 0;
+}
 
 struct zn_core;
 
@@ -49,6 +60,7 @@ struct zmqnet_txn {
     struct zn_core *core;
     /* Keys with ZN_RESERVED_PREFIX can be neither read nor written. */
     bool hides_reserved;
+    bool lacks_core;   /* so ZN_VERSION_KEY cannot be written */
     uint64_t clock_us; /* the time to which `resets_time` sets the log, or 0 if it is unknown */
 
     struct zn_draft *draft; /* NULL unless the transaction is a draft */

@@ -325,10 +325,11 @@ static void log_change(struct zn_rollout_driver *driver, const struct zn_rollout
                      "the data now has version %" PRIu32, report->data_version);
     else if (is == ZN_STANDING_MIGRATING)
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "migration.started", "%s", report->why);
+    else if (is == ZN_STANDING_FAILED && report->is_fatal)
+        zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "migration.failed", "%s", report->why);
     else if (is == ZN_STANDING_FAILED)
         zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "migration.failed",
-                     "%s. This release %s %" PRIu64 " s", report->why,
-                     report->is_fatal ? "tries again if it is started after" : "tries again in",
+                     "%s. This release tries again in %" PRIu64 " s", report->why,
                      (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
     else if (is == ZN_STANDING_OUTDATED)
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "release.outdated", "%s", report->why);
@@ -343,7 +344,8 @@ static void return_freed_pages(struct zn_rollout_driver *driver, uint64_t now_us
     if (driver->rollout.sent != ZN_STEP_PUBLISH || now_us < driver->next_trim_us)
         return;
     zn_memory_trim();
-    driver->next_trim_us = now_us + TRIM_US;
+    /* The time of a trim grows with the heap, and the loop must mostly be free for the log. */
+    driver->next_trim_us = now_us + TRIM_US + 10 * (zn_clock_us() - now_us);
 }
 
 static void take_turn(struct zn_rollout_driver *driver, const struct zn_extension_facts *log,

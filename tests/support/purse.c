@@ -206,8 +206,8 @@ int main(void)
     zmqnet_service *service = NULL;
     zmqnet_http *http = NULL;
     struct zmqnet_diag diag;
-    int rc =
-        zmqnet_service_open(&service, &log, &(struct zmqnet_service_options){.core = &core}, &diag);
+    const struct zmqnet_service_options options = {.core = setting("NO_CORE") ? NULL : &core};
+    int rc = zmqnet_service_open(&service, &log, &options, &diag);
     if (rc == 0)
         rc = zmqnet_http_open(&http, service->node, service->raft, service->http, NULL, &diag);
     if (rc == 0)

@@ -149,8 +149,9 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"{SEE_STATUS}"
         ),
         lib.EAPPLY: (
-            f"the replica could not run the {noun}, because it has stopped applying entries or a "
-            f"query failed there. The replica logs the cause. {SEE_STATUS}"
+            f"the replica could not run the {noun}, because its release does not fit the data, it "
+            "has stopped applying entries, or a query failed there. The replica logs the cause. "
+            f"{SEE_STATUS}"
         ),
         lib.EREPLY: (
             f"the {noun} was run, but its reply was lost, because the reply was too large or could "

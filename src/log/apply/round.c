@@ -172,6 +172,7 @@ int zn_round_execute(struct zn_round *round, struct zn_state_machine *machine,
     }
     round->txn.tree = &machine->records.now.published;
     round->txn.hides_reserved = machine->records.view.hides_reserved;
+    round->txn.lacks_core = !machine->actor->extension;
     round->txn.clock_us = round->clock_us;
     zn_txn_begin(&round->txn, &machine->records.share);
     if (round->txn.is_damaged)

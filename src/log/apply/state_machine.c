@@ -236,6 +236,14 @@ static int refuse_malformed(struct zn_state_machine *machine)
     return refuse_entry(machine, why, sizeof why - 1);
 }
 
+/* Only the service core can keep a program away from data of another version. */
+static int refuse_migrated(struct zn_state_machine *machine)
+{
+    static const char why[] = "the data has been migrated to a later version, but this release has "
+                              "no migrations. Install a release that has them";
+    return refuse_entry(machine, why, sizeof why - 1);
+}
+
 /* The leader has consulted the sessions before it executed the request, and its decision is binding
  * (rule 4 of log/group/round_driver.h). */
 static int apply_effects(struct zn_state_machine *machine, uint64_t index,
@@ -249,6 +257,8 @@ static int apply_effects(struct zn_state_machine *machine, uint64_t index,
             *result = expired(command);
         return 0;
     }
+    if (!machine->actor->extension && zn_records_would_migrate(&machine->records, &effects))
+        return refuse_migrated(machine);
     int rc = zn_records_apply(&machine->records, &effects);
     if (rc != 0)
         return rc == ZMQNET_EPROTO ? refuse_malformed(machine) : rc;
@@ -513,6 +523,10 @@ int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft
     else
         rc = call_load(machine, reader);
     rc = explain_read(machine, rc, fault);
+    if (rc == 0 && !machine->actor->extension && zn_records_are_migrated(&machine->records)) {
+        zn_records_clear(&machine->records);
+        rc = refuse_migrated(machine);
+    }
     if (rc == 0 && reader->unapplied.n == 0) {
         finish_load(machine, snapshot, reader->members);
     } else if (rc == 0) {

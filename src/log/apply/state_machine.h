@@ -122,7 +122,8 @@ int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);
 
 /* Replaces the program's state with the state in the opened snapshot. A state on disk that already
  * contains every entry of the snapshot is replaced only if `must_replace` is set. Blocks. Returns
- * 0, or the code of `fault`, in which case the state is undefined. */
+ * 0, or ZMQNET_EAPPLY if the records need a later release, or else the code of `fault`. After an
+ * error the state is undefined. */
 int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 

@@ -204,9 +204,9 @@ static bool check_work(struct run *run)
 static bool validate(struct run *run)
 {
     struct zn_slice out = {0};
-    begin_phase(run, ZN_MIGRATION_VALIDATING);
     if (!run->options->validate)
         return true;
+    begin_phase(run, ZN_MIGRATION_VALIDATING);
     run->txn.may_write = false;
     int code = run->options->validate(&run->txn, &out, run->options->arg);
     run->txn.may_write = true;
@@ -244,7 +244,8 @@ static bool build_indexes(struct run *run)
             zn_core_manifest_index(manifest, run->options->indexes[i]);
         ids[i] = old ? old->id : ++last_id;
     }
-    begin_phase(run, ZN_MIGRATION_INDEXING);
+    if (n > 0)
+        begin_phase(run, ZN_MIGRATION_INDEXING);
     manifest->indexes_n = n;
     for (uint32_t i = 0; i < n; i++) {
         manifest->indexes[i] =

@@ -164,6 +164,7 @@ static void follow_attempt(struct zn_rollout *r, uint64_t elapsed_us)
     }
     if (term == 0)
         return;
+    r->has_attempted = true;
     watch_progress(r, elapsed_us);
     bool is_publishing = r->migration.phase == ZN_MIGRATION_PUBLISHING;
     bool must_yield = (facts->siblings < ZN_STAGE_LEADING || facts->is_stopping) && !is_publishing;
@@ -273,12 +274,20 @@ static void judge_failure(struct zn_rollout *r, const struct zn_attempts *attemp
     report->retry_us = backoff_left_us(r, attempts);
     report->is_fatal = is_sole_voter(r) && attempts->error.n > 0;
     if (attempts->error.n > 0)
-        WRITE_TEXT(report->why, "%.*s. Nothing was changed", SHOWN(attempts->error));
+        WRITE_TEXT(report->why, "%.*s. Nothing was changed%s", SHOWN(attempts->error),
+                   r->has_attempted
+                       ? ""
+                       : ". That attempt was made by another process with the same release");
     else
         WRITE_TEXT(report->why,
                    "%" PRIu64 " attempts to migrate the data to version %" PRIu32 " were lost, "
                    "because the process died or lost the leadership. Nothing was changed",
                    attempts->losses_n, report->release_version);
+    size_t n = strlen(report->why);
+    if (report->is_fatal)
+        write_text(report->why + n, sizeof report->why - n,
+                   ". This release tries again if it is started after %" PRIu64 " s",
+                   (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
 }
 
 /* Rules 3 to 5. */

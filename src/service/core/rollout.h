@@ -150,6 +150,7 @@ struct zn_rollout {
         char error[ZN_ROLLOUT_TEXT_BYTES]; /* why it must end; "" if that is not its own fault */
         uint64_t running_us, stalled_us, touches_n; /* rule 6 */
     } attempt;
+    bool has_attempted;
     uint64_t job_term; /* the term of the attempt to which the job belongs; 0 once it is unwanted */
     struct zn_migration migration; /* for ZN_JOB_MIGRATE */
 };

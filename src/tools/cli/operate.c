@@ -282,6 +282,8 @@ int zn_operate_change(const struct zn_options *o)
     struct zn_text out = {0};
     if (o->json)
         zn_json_add(&out, "{'v':1,'ok':true,'changed':%ju}\n", (uintmax_t)n);
+    else if (is_retry && selection.ids_n == 1 && strcmp(selection.ids[0], "migration") == 0)
+        zn_text_add(&out, "the migration will be retried\n");
     else
         zn_text_printf(&out, "%s %s\n", ZN_GROUPED(n), outcome);
     zn_output_text(&out);

@@ -118,6 +118,25 @@ def test_a_running_migration_shows_its_progress():
 # ---- releases that do not fit the data ----
 
 
+def test_a_release_without_the_core_never_runs_on_migrated_data():
+    with Purse(3) as purse:
+        purse.deploy(1, no_core=1)
+        purse.do("1 deposit 100")
+        purse.launch(2, "alpha")
+        wait_until(purse.migrations, 60, "the migration has run")
+        assert purse.do("2 deposit 5") == "10005 ct"
+        for name in "bravo", "charlie":
+            purse.reports("cannot_apply", name)
+            assert purse.procs[name].err.matching("has been migrated to a later version")
+
+        purse.launch(1, "alpha", no_core=1)  # which loads the snapshot of its clean stop
+        purse.reports("cannot_apply", "alpha")
+        assert not purse.append("1 deposit 1", "-t", "2s").json["ok"]
+        assert purse.zmqnet("query", "balance", "-t", "2s").code != 0
+        purse.deploy(2)
+        assert purse.balance() == "10005 ct"
+
+
 def test_writes_stop_while_only_outdated_releases_run():
     with Purse(3) as purse:
         purse_with_100_euros(purse)

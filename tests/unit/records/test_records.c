@@ -98,6 +98,16 @@ static struct zmqnet_key_range with_prefix(const char *prefix)
     return (struct zmqnet_key_range){.prefix = prefix, .prefix_bytes = strlen(prefix)};
 }
 
+/* Otherwise a client that chooses its keys could stop every replica. */
+CASE(a_program_without_the_core_cannot_write_the_version)
+{
+    begin();
+    txn.lacks_core = true;
+    assert_int_equal(put_text(ZN_VERSION_KEY "x"), 0);
+    assert_int_equal(put_text(ZN_VERSION_KEY), ZMQNET_EINVAL);
+    assert_int_equal(end_with(0), ZMQNET_EABORTED);
+}
+
 CASE(reserved_keys_can_be_hidden_from_every_read)
 {
     static const char *const keys[] = {
