@@ -61,9 +61,16 @@ export function sandbox<Commands extends Methods, Queries extends Methods>(
 
 /**
  * Upgrades each `.json` or `.jsonl` file that {@link SandboxBase.save} has written to the
- * directory, as for a customer who skips all releases in between.
+ * directory, as for a customer who skips all releases in between. Each file is also upgraded by way
+ * of each other saved release that could have followed it.
  *
+ * @param options `unused` lists the data that may stay although the definition lacks it, as the
+ * error names it, such as "Shop.coupons" or "Shop.orders[].note"
  * @throws {AssertionError} if the directory has no such file. Otherwise the error lists, for each
  * file: a refusal, a failed migration, changed defaults, and data that the definition does not know
  */
-export function checkUpgrades(definition: Definition<any, any>, directory: string): void;
+export function checkUpgrades(
+    definition: Definition<any, any>,
+    directory: string,
+    options?: { unused?: readonly string[] },
+): void;

@@ -885,7 +885,8 @@ export interface Rehearsal {
     limitBytes: number;
     /** Whether the final size is within the limit, or no larger than before. */
     fits: boolean;
-    /** The first rows, timers and tasks that the release could not use, although it would start. */
+    /** The tables that the release lacks, and the first rows, timers and tasks that it could not
+     * use, although it would start. */
     problems: string[];
 }
 
@@ -895,14 +896,15 @@ export interface Rehearsal {
  *
  * @param source a backup, an export, or a data directory. Of a replica that is not running, the
  * last snapshot is read
- * @param options as for {@link open}
+ * @param options as for {@link open}. `unused` lists the tables that may keep their rows although
+ * the definition lacks them, such as "Shop.coupons". Any other such table is a problem
  * @throws {MeshError} if the definition would be refused, or the source cannot be read
  * @throws {Failed} if a migration fails
  */
 export function rehearse(
     definition: Definition<any, any>,
     source: string,
-    options?: Pick<OpenOptions, "program" | "recordsBytesMax">,
+    options?: Pick<OpenOptions, "program" | "recordsBytesMax"> & { unused?: readonly string[] },
 ): Promise<Rehearsal>;
 
 export {};

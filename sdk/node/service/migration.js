@@ -56,16 +56,40 @@ class Codec {
 export class Attempt {
     store; // of the running callback
     /* The parts of the old schema that still describe the data, by their present names. */
-    fields = new Map();
-    tables = new Map();
+    fields;
+    tables;
+    written; // the present names of the tables in which a row has been stored
+    #oldTables;
+    #used; // the parts of the schema whose tables a migration has asked for
     isConvertingWork = false; // the core then points into a record, which must not be freed
     #codecs = new Map(); // by the part of the schema
     #writesN = 0;
     #blamed; // the last exception of a converter, and the record that it was given
 
     constructor(schema) {
-        for (const [name, field] of Object.entries(schema.fields))
+        this.beginWith(schema.fields);
+    }
+
+    /* Takes these fields of a schema for those of the data, as it is now. */
+    beginWith(described) {
+        [this.fields, this.tables] = [new Map(), new Map()];
+        for (const [name, field] of Object.entries(described))
             (isTable(field) ? this.tables : this.fields).set(name, field);
+        this.#oldTables = new Map(this.tables);
+        [this.written, this.#used] = [new Set(), new Set()];
+    }
+
+    noteUse(name) {
+        this.#used.add(this.tables.get(name));
+    }
+
+    /* Yields each written table of the definition, with each old table from which its rows may have
+     * been copied: the one that had its name, and those that a migration has used and given up. */
+    *sources(ownTables) {
+        const kept = new Set(ownTables.map((name) => this.tables.get(name)));
+        for (const name of ownTables.filter((name) => this.written.has(name)))
+            for (const [oldName, old] of this.#oldTables)
+                if (oldName === name || (this.#used.has(old) && !kept.has(old))) yield [name, old];
     }
 
     codecOf(field) {
@@ -164,6 +188,7 @@ class StoredTable {
 
     constructor(attempt, name) {
         checkStoredName(name, "table");
+        attempt.noteUse(name);
         this.#attempt = attempt;
         this.#name = name;
         this.#prefix = tablePrefix(name);
@@ -192,7 +217,9 @@ class StoredTable {
         this.#at(keyText, () => {
             if (row === undefined) throw new Mismatch("is undefined. To remove a row, delete it");
             const text = this.#codec.write(row, old);
-            if (text !== old) this.#attempt.put(storeKey, `${keyText}\n${text}`);
+            if (text === old) return;
+            this.#attempt.put(storeKey, `${keyText}\n${text}`);
+            this.#attempt.written.add(this.#name);
         });
     }
 
@@ -402,6 +429,8 @@ export class StoredData {
         attempt.tables.delete(to);
         if (attempt.tables.has(from)) attempt.tables.set(to, attempt.tables.get(from));
         attempt.tables.delete(from);
+        attempt.written.delete(to);
+        if (attempt.written.delete(from)) attempt.written.add(to);
     }
 
     work(name) {

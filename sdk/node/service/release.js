@@ -33,12 +33,16 @@ export class Release {
     options;
     #definition;
     #onFailure;
+    #via;
     #attempt; // from the first migration to the validation
 
-    /* onFailure(name, error) gets each unexpected exception. The replica runs all of `services`. */
-    constructor(definition, onFailure, { services = [], isPaused, upgradeBackup, id } = {}) {
+    /* onFailure(name, error) gets each unexpected exception. The replica runs all of `services`.
+     * `via` is the schema of an earlier release, for checkUpgrades(). The migrations after its
+     * version run as if that release had been installed in between. */
+    constructor(definition, onFailure, { services = [], isPaused, upgradeBackup, id, via } = {}) {
         this.#definition = definition;
         this.#onFailure = onFailure;
+        this.#via = via;
         const { version, migrations, queries, indexes, code } = definition;
         const declarations = new Set(Array.from(indexes.values(), (index) => index.identity));
         const info = { queries: [...queries.keys()], services, paused: isPaused ? 1 : 0 };
@@ -80,6 +84,10 @@ export class Release {
         const schema = readSchema(store) ?? { format: FORMAT, version: version - 1, fields: {} };
         checkFormat(definition.name, schema);
         if (version === schema.version + 1 || !this.#attempt) this.#attempt = new Attempt(schema);
+        if (this.#via?.version === version - 1) {
+            const known = Object.fromEntries([...this.#attempt.tables, ...this.#attempt.fields]);
+            this.#attempt.beginWith({ ...known, ...this.#via.fields });
+        }
         this.#attempt.store = store;
         const call = { definition, store, isMigration: true };
         const result = withContext(call, { timeUs: 1000 * Date.now() }, () =>

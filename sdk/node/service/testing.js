@@ -54,15 +54,15 @@ export class Sandbox {
     #core;
     #lastError;
 
-    /* `id` takes the place of the id of the definition's release. */
-    constructor(definition, world, id = undefined) {
+    /* `id` takes the place of the id of the definition's release. Release explains `via`. */
+    constructor(definition, world, { id, via } = {}) {
         if (!(definition instanceof Definition))
             throw new TypeError("a sandbox needs a definition from service()");
         this.#world = world;
         const onFailure = (_name, error) => (this.#lastError = error);
         this.#executor = new Executor(definition, onFailure);
         this.#executor.importsOlder = true;
-        const release = new Release(definition, onFailure, { id });
+        const release = new Release(definition, onFailure, { id, via });
         this.#core = world.join(definition.functions, this.#executor, release);
         const { standing, why } = this.#core.deploy();
         if (standing === "failed") throw failed(why, this.#lastError);
@@ -181,7 +181,7 @@ export class WorldLoader {
     #sandbox;
 
     constructor(definition) {
-        this.#sandbox = new Sandbox(definition, this.#world, "import");
+        this.#sandbox = new Sandbox(definition, this.#world, { id: "import" });
     }
 
     add(line) {

@@ -15,7 +15,8 @@ import { servicesIn } from "./election.js";
 import { rangeOf, splitRow } from "./layout.js";
 import { linesOfFile } from "./loading.js";
 import { Rows } from "./rows.js";
-import { changedDefaults, findAbsent, own, pathOf, readSchema, rowFieldsOf } from "./schema.js";
+import { changedDefaults, findAbsent, isSame, merge, own, pathOf } from "./schema.js";
+import { readSchema, rowFieldsOf } from "./schema.js";
 import { Sandbox, WorldLoader } from "./testing.js";
 import { invalidRows, invalidWork, storedFieldNames, storedTableNames } from "./validation.js";
 import { isPlainObject, tryValidate } from "./values.js";
@@ -50,6 +51,17 @@ function* problemsOf(world, definition) {
     }
     for (const [text, n] of missing) yield `this release does not have ${text} (${n} are stored)`;
 }
+
+/* Yields a sentence for each of the paths of data that the release would ignore, as after a rename
+ * without `storedAs`. */
+function* unknownProblems(paths, definition, unused = []) {
+    for (const path of paths.map((path) => `${definition.name}.${path}`))
+        if (!unused.includes(path))
+            yield `${path} is stored, but unknown. If it was renamed, use \`storedAs\`. ` +
+                "Otherwise delete it in a migration, or list it in `unused`";
+}
+
+const lacking = (definition, names) => names.filter((name) => !own(definition.described, name));
 
 /* Returns the first problems, and a sentence with the number of the others. */
 function summarize(problems) {
@@ -111,13 +123,14 @@ export async function copyOf(definition, source, program) {
 }
 
 /* `servicesN` services share the memory, unless they have their own limits. */
-export function rehearseOn(world, definition, limitBytes = undefined, servicesN = 1) {
-    limitBytes ??= Math.floor(addon.defaultRecordsLimit() / servicesN);
+export function rehearseOn(world, definition, { recordsBytesMax, unused }, servicesN) {
+    const limitBytes = recordsBytesMax ?? Math.floor(addon.defaultRecordsLimit() / servicesN);
     const [{ version }, bytesBefore] = [readSchema(world.store), world.bytes];
     const [startedAt, residentBytes] = [performance.now(), process.memoryUsage.rss()];
     new Sandbox(definition, world);
     const duration = performance.now() - startedAt;
     const finalBytes = world.bytes;
+    const hidden = lacking(definition, storedTableNames(world.store));
     return {
         fromVersion: version,
         toVersion: definition.version,
@@ -127,30 +140,30 @@ export function rehearseOn(world, definition, limitBytes = undefined, servicesN 
         finalBytes,
         limitBytes,
         fits: finalBytes <= Math.max(limitBytes, bytesBefore),
-        problems: summarize(problemsOf(world, definition)),
+        problems: [
+            ...unknownProblems(hidden, definition, unused),
+            ...summarize(problemsOf(world, definition)),
+        ],
     };
 }
 
 export async function rehearse(definition, source, given) {
     checkDefinition(definition, "rehearse");
     checkRequired({ path: source });
-    const options = checkOptions(given, ["program", "recordsBytesMax"], SERVICE_RULES);
+    const options = checkOptions(given, ["program", "recordsBytesMax", "unused"], SERVICE_RULES);
     const world = await copyOf(definition, source, options.program || definition.name);
     const servicesN = Math.max(1, servicesIn(source).length);
-    return rehearseOn(world, definition, options.recordsBytesMax, servicesN);
+    return rehearseOn(world, definition, options, servicesN);
 }
 
 /* ---- checkUpgrades() ---- */
 
-/* Stored data that the release would ignore, as after a rename without `storedAs`. */
-function* unknownData({ store }, definition) {
+function* unknownPaths({ store }, definition) {
     const schema = readSchema(store);
-    const advice = "If it was renamed, use `storedAs`. Otherwise delete it in a migration";
-    for (const name of [...storedFieldNames(store), ...storedTableNames(store)])
-        if (!own(definition.described, name)) yield `${name} is stored, but unknown. ${advice}`;
+    yield* lacking(definition, [...storedFieldNames(store), ...storedTableNames(store)]);
     for (const type of definition.tables.values())
         for (const name of unknownRowFields(store, schema, type))
-            yield `${pathOf({ table: type.storedName, name })} is stored, but unknown. ${advice}`;
+            yield pathOf({ table: type.storedName, name });
 }
 
 /* Only a schema says which fields a row has. Without one, these are the fields that an earlier
@@ -174,11 +187,24 @@ function unknownRowFields(store, schema, type) {
     return unknown;
 }
 
+/* The schema of saved data on which the release of `other` has been installed. Undefined if that
+ * release would have been refused, or would have added nothing. */
+function schemaAfter(saved, other) {
+    if (other.version !== saved.version) return other.version > saved.version ? other : undefined;
+    try {
+        const fields = merge({ name: "", described: other.fields }, saved);
+        return isSame(fields, saved.fields) ? undefined : { ...saved, fields };
+    } catch (error) {
+        if (!(error instanceof MeshError)) throw error;
+        return undefined;
+    }
+}
+
 /* A customer who installs `other` in between reads its default for an absent field. The data of a
  * customer who skips it has no trace of that default, so no replica could refuse the change. */
-function* skippedDefaults(saved, others, definition) {
-    for (const other of others) {
-        if (other === saved || !(other.schema?.version >= saved.schema.version)) continue;
+function* problemsByWayOf(other, saved, definition) {
+    if (other.schema.version === definition.version) {
+        // No migration follows, so each table keeps its name.
         for (const change of changedDefaults(other.schema.fields, definition.described)) {
             const record = findAbsent(saved.world.store, change);
             if (record)
@@ -186,14 +212,25 @@ function* skippedDefaults(saved, others, definition) {
                     `but ${change.after} now, so the value of ${record} depends on whether that ` +
                     "release was skipped. Keep the old default, or store the value in a migration";
         }
+        return;
+    }
+    const via = schemaAfter(saved.schema, other.schema);
+    try {
+        if (via) new Sandbox(definition, loadExport(definition, saved.path), { via });
+    } catch (error) {
+        if (!(error instanceof MeshError)) throw error;
+        yield `by way of ${other.file}, ${error.message}`;
     }
 }
 
-export function checkUpgrades(definition, directory) {
+export function checkUpgrades(definition, directory, given) {
     checkDefinition(definition, "checkUpgrades");
     checkRequired({ dir: directory });
+    const { unused } = checkOptions(given, ["unused"], SERVICE_RULES);
     const files = fs.existsSync(directory) ? fs.readdirSync(directory).sort() : [];
-    const all = files.filter((file) => /\.jsonl?$/.test(file)).map((file) => ({ file }));
+    const all = files
+        .filter((file) => /\.jsonl?$/.test(file))
+        .map((file) => ({ file, path: join(directory, file) }));
     if (all.length === 0)
         throw new AssertionError({
             message:
@@ -203,7 +240,7 @@ export function checkUpgrades(definition, directory) {
 
     for (const saved of all) {
         try {
-            const world = loadExport(definition, join(directory, saved.file));
+            const world = loadExport(definition, saved.path);
             saved.schema = readSchema(world.store);
             new Sandbox(definition, world);
             saved.world = world;
@@ -213,12 +250,17 @@ export function checkUpgrades(definition, directory) {
         }
     }
     const lines = all.flatMap((saved) => {
+        const others = all.filter((other) => other !== saved && other.schema);
         const problems = saved.error
             ? [saved.error.message]
             : [
-                  ...skippedDefaults(saved, all, definition),
+                  ...others.flatMap((other) => [...problemsByWayOf(other, saved, definition)]),
                   ...summarize(problemsOf(saved.world, definition)),
-                  ...unknownData(saved.world, definition),
+                  ...unknownProblems(
+                      [...unknownPaths(saved.world, definition)],
+                      definition,
+                      unused,
+                  ),
               ];
         return problems.map((problem) => `\n  ${saved.file}: ${problem}`);
     });

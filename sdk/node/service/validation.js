@@ -109,6 +109,9 @@ export function validate(definition, attempt) {
         ...[...attempt.tables].filter((e) => !fieldNames.includes(e[0]) && isWanted(e, tableNames)),
     ]);
     checkDefaults(store, old, definition);
+    const ownTables = Array.from(definition.tables.values(), (type) => type.storedName);
+    for (const [name, source] of attempt.sources(ownTables))
+        checkDefaults(store, { [name]: source }, definition);
 
     const catalog = new Catalog({ fields: old });
     const fields = { ...definition.described };

@@ -182,6 +182,7 @@ jobs.page({ cursor: null }).items[0].toFixed();
 jobs.advance(1000);
 jobs.save("releases/1.json");
 checkUpgrades(Jobs, "releases");
+checkUpgrades(Jobs, "releases", { unused: ["Jobs.old"] });
 (await rehearse(Jobs, "jobs.data")).pause.toFixed();
 jobs.upgrade(Shop).sell({ item: "tea", n: 1 }).toFixed();
 // @ts-expect-error: the schema wants a number

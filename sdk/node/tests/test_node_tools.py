@@ -212,6 +212,9 @@ def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
         'users["é"].age is not valid' in done.out
         and "its tasks would wait (2 are stored)" in done.out
     )
+    hiding = "rehearse", "app.mjs:Hiding", "last.backup"
+    assert "App.typo is stored, but unknown" in tool(mesh, *hiding, code=1).out
+    tool(mesh, *hiding, "--unused", "App.typo", "--unused", "App.other")
     assert "cannot be read" in tool(mesh, "rehearse", "app.mjs:Next", "app.mjs", code=2).err
     for wrong in (
         ["App"],

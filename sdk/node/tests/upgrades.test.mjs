@@ -205,6 +205,35 @@ test("the value of an absent field never changes", () => {
     assert.throws(() => next.upgrade(release(1, 1)), /from 2 to 1/);
 });
 
+const tiered = (name, tier, migrations) =>
+    define(() => ({ n: 0, [name]: table({ defaults: tier ? { tier } : {} }) }), { migrations });
+
+test("copied rows keep the defaults of their old table", () => {
+    for (const [name, run] of [
+        ["t", (data, copy) => (copy("t", "u"), data.dropTable("t"), data.renameTable("u", "t"))],
+        ["t", (data, copy) => (data.renameTable("t", "u"), copy("u", "t"), data.dropTable("u"))],
+        ["u", (data, copy) => (copy("t", "u"), data.dropTable("t"))],
+        ["u", (data, copy) => (copy("t", "u"), data.table("t").clear())],
+        ["u", (_data, copy) => copy("t", "u")],
+    ]) {
+        const upgraded = (tier, fill) => {
+            const migrate = (data) =>
+                run(data, (from, to) => {
+                    for (const [key, row] of data.table(from))
+                        data.table(to).set(String(key), { ...fill, ...row });
+                });
+            const old = filled(tiered("t"), {}).upgrade(tiered("t", "basic"));
+            return old.upgrade(tiered(name, tier, { 2: migrate }));
+        };
+        fails(() => upgraded("pro"), /from "basic" to "pro". .\["0"\] lacks the field/);
+        for (const next of [upgraded("basic"), upgraded("pro", { tier: "basic" })])
+            assert.equal(
+                look(next, (s) => s[name].get("0").tier),
+                "basic",
+            );
+    }
+});
+
 // pytest: zod
 test("migrated rows and calls must fit the schemas", async () => {
     const { z } = await import("zod");
@@ -319,7 +348,7 @@ test("every saved release is checked", () => {
     reports(
         release(true),
         /1.json: the default of t\[\].enforce is false in 2.json, but true now/,
-        /1.json: old is stored, but unknown/,
+        /1.json: S.old is stored, but unknown/,
     );
     reports(
         define(() => ({ t: 0 })),
@@ -333,9 +362,41 @@ test("every saved release is checked", () => {
     reports(release(true, { 2: migration(BigInt) }), /1.json: .*SyntaxError/);
     reports(
         withTable({}, none, { migrations: { 2: migration(String) } }),
-        /2.json: t\[\].enforce is stored/,
+        /2.json: S.t\[\].enforce is stored/,
     );
     checkUpgrades(release(true, { 2: migration(String) }), "releases");
+});
+
+test("old rows are also migrated by way of each later release", () => {
+    for (const before of [{}, { 2() {} }]) {
+        filled(tiered("t"), {}).save("releases/1.json");
+        sandbox(tiered("t", "basic", before)).save("releases/2.json");
+        const renaming = (fill) =>
+            tiered("u", "pro", {
+                ...before,
+                [before[2] ? 3 : 2](data) {
+                    data.table("t").update((row) => ({ ...fill, ...row }));
+                    data.renameTable("t", "u");
+                },
+            });
+        assert.throws(
+            () => checkUpgrades(renaming(), "releases"),
+            /1.json: by way of 2.json, .*from "basic" to "pro"/,
+        );
+        checkUpgrades(renaming({ tier: "basic" }), "releases");
+    }
+});
+
+test("a table that the release lacks is a problem unless it is listed as unused", async () => {
+    filled(tiered("t"), {}).save("releases/1.json");
+    for (const migrations of [{}, { 2: (data) => data.renameTable("typo", "u") }]) {
+        const Next = tiered("u", undefined, migrations);
+        assert.match(String((await rehearse(Next, "releases/1.json")).problems), /S.t is stored/);
+        assert.throws(() => checkUpgrades(Next, "releases"), /S.t is stored/);
+        const options = { unused: ["S.t"] };
+        assert.deepEqual((await rehearse(Next, "releases/1.json", options)).problems, []);
+        checkUpgrades(Next, "releases", options);
+    }
 });
 
 test("a rehearsal and an opened backup migrate a copy", async () => {

@@ -104,13 +104,13 @@ async function sendLines(lines, target) {
 
 const inMiB = (bytes) => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 
-export async function rehearse(target, { source }) {
+export async function rehearse(target, { source, unused }) {
     const { definition, definitions, recordsBytesMax } = target;
     const world = await copyOf(definition, source, target.name);
     await print(`the data has version ${readSchema(world.store).version} (${summaryOf(world)})`);
     let result;
     try {
-        result = rehearseOn(world, definition, recordsBytesMax, definitions.length);
+        result = rehearseOn(world, definition, { recordsBytesMax, unused }, definitions.length);
     } catch (error) {
         throw reworded(error, `the deploy would fail: ${error.message}`);
     }

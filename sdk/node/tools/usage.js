@@ -12,6 +12,11 @@ const OPTIONS = {
     key: { value: "FILE", text: "the secret key file" },
     program: { value: "NAME", text: "the name under which the service is stored" },
     backup: { value: "BACKUP", text: "read this backup instead of the running service" },
+    unused: {
+        value: "NAME",
+        multiple: true,
+        text: "allow this unknown table, as in Shop.coupons (repeatable)",
+    },
     help: { short: "h", text: "show this text" },
 };
 const PLACE = ["peers", "name", "data", "key", "program"];
@@ -41,7 +46,7 @@ const SUBCOMMANDS = {
         run: ["data.js", "rehearse"],
         needsModule: true,
         operands: ["source"],
-        options: ["program"],
+        options: ["program", "unused"],
         text: "Try a release and its migrations on a copy of the data.",
         more:
             "SOURCE is a backup, an export, or a data directory. It reports " +

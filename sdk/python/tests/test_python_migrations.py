@@ -187,6 +187,33 @@ def test_a_migration_must_fill_a_field_whose_default_changes():
     assert rows(new)[0] == ("tea", "1.5", False)
 
 
+PLAIN = "name: str; price: str = '0'"
+BASIC, PRO = (f"{PLAIN}; tier: str = '{tier}'" for tier in ("basic", "pro"))
+COPY = "for key, row in data.table('%s').items(): data.table('%s')[str(key)] = dict(FILL, **row)\n"
+
+
+@pytest.mark.parametrize(
+    "name, code",
+    [
+        ("t", COPY % ("t", "u") + "data.drop_table('t'); data.rename_table('u', 't')"),
+        ("t", "data.rename_table('t', 'u')\n" + COPY % ("u", "t") + "data.drop_table('u')"),
+        ("u", COPY % ("t", "u") + "data.drop_table('t')"),
+        ("u", COPY % ("t", "u") + "t.clear()"),
+        ("u", COPY % ("t", "u")),
+    ],
+)
+def test_copied_rows_keep_the_defaults_of_their_old_table(name, code):
+    def upgraded(row, fill="{}"):
+        table = f"{name}: Table[str, R] = zmqnet.table()"
+        new = row_release(row, migration(code.replace("FILL", fill)), table)
+        return priced().upgrade(row_release(BASIC)).upgrade(new)
+
+    with pytest.raises(Failed, match=r'\["0"\].tier is not stored.* from "basic" to "pro"'):
+        upgraded(PRO)
+    for new in upgraded(BASIC), upgraded(PRO, "dict(tier='basic')"):
+        assert look(new, lambda s: getattr(s, name)["0"].tier) == "basic"
+
+
 # ---- stored work, and calls ----
 
 REFUNDS = """
@@ -306,11 +333,33 @@ def test_check_upgrades_finds_a_default_that_only_a_skipped_release_had(tmp_path
     row = "name: str; price: str = '0'; on: "
     priced().save(tmp_path / "1.json")
     Sandbox(row_release(row + "bool = False")).save(tmp_path / "2.json")
-    with pytest.raises(
-        AssertionError, match=r"1.json: compared with 2.json, .*S.t\[\].on has changed"
-    ):
+    with pytest.raises(AssertionError, match=r"1.json: .* 2.json, .*S.t\[\].on has changed"):
         check_upgrades(row_release(row + "bool = True", more), tmp_path)
     check_upgrades(row_release(row + "Annotated[bool, IfAbsent(False)] = True", more), tmp_path)
+
+
+@pytest.mark.parametrize("before", ["", migration("pass")], ids=["same version", "later version"])
+def test_check_upgrades_migrates_old_rows_that_have_passed_through_a_later_release(
+    tmp_path, before
+):
+    def renaming(code):
+        rename = migration(f"{code}; data.rename_table('t', 'u')", 3 if before else 2)
+        return row_release(PRO, before + rename, "u: Table[int, R] = zmqnet.table()")
+
+    priced().save(tmp_path / "1.json")
+    Sandbox(row_release(BASIC, before)).save(tmp_path / "2.json")
+    with pytest.raises(AssertionError, match=r'1.json: by way of 2.json, .*from "basic" to "pro"'):
+        check_upgrades(renaming("pass"), tmp_path)
+    check_upgrades(renaming("t.update(lambda row: {'tier': 'basic', **row})"), tmp_path)
+
+
+@pytest.mark.parametrize("more", ["", migration("data.rename_table('typo', 'u')")])
+def test_a_rehearsal_reports_a_table_that_the_release_lacks(tmp_path, more):
+    priced("n: int = 0").save(path := tmp_path / "1.json")
+    cls = row_release(PLAIN, "n: int = 0" + more, "u: Table[int, R] = zmqnet.table()")
+    result = zmqnet.rehearse(cls, path)
+    assert "S.t is stored" in result.problems[0] and "can read all" not in str(result)
+    assert not zmqnet.rehearse(cls, path, unused=["S.t"]).problems
 
 
 def test_a_rehearsal_reports_the_costs_and_whether_the_result_fits(tmp_path):

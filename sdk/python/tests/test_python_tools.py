@@ -175,13 +175,15 @@ def test_tools_run_no_work_even_if_the_module_opens_the_service():
         )
         assert (shell.code, shell.out) == (1, "[-1, 10] 3\n") and "read-only" in shell.err
         for module, code, text in [
-            ("new", 0, "migration 2 (double) has succeeded"),
+            ("new", 1, "Club.visits is stored, but the class does not have it"),
             ("broken", 1, "KeyError: 3"),
             ("misfit", 1, "is stored as integer"),
             ("renamed", 1, "does not have mail"),
         ]:
             done = mesh.tool("rehearse", f"{module}:Club", "backup")
             assert done.code == code and text in done.out + done.err, done
+        done = mesh.tool("rehearse", "new:Club", "backup", "--unused", "Club.visits")
+        assert done.code == 0 and "migration 2 (double) has succeeded" in done.out, done
         assert mesh.tool("export", "both:Club", "--program", "Club", "-").out == exported
         assert mesh.tool("export", "Other", "--backup", "backup", "-").code == 2
 

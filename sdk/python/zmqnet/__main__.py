@@ -88,6 +88,14 @@ def make_parser() -> Parser:
     p.add_argument("source", metavar="SOURCE", help="a backup, an export or a data directory")
     add_program(p)
     add_size_limit(p)
+    p.add_argument(
+        "--unused",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="a table that may keep its rows although the release lacks it, such as Shop.coupons "
+        "(may be repeated)",
+    )
     return parser
 
 

@@ -81,6 +81,7 @@ export const Broken = define({
         },
     },
 });
+export const Hiding = define({ migrations: { 2: (data) => data.renameTable("any", "typo") } });
 export const Unfit = define({ tasks: {} }, User.extend({ age: z.number() }));
 const isTool = process.argv[1].endsWith("main.mjs");
 const app = await open(define(), { dataDir: isTool ? "first" : process.argv[2], timeout: 60000 });

@@ -97,6 +97,13 @@ class Audit:
             if pair.old is not None:
                 self._compare_defaults(pair, pair.old)
 
+    def compare_with_source(self, table: str, source: Json) -> None:
+        """Also keeps the defaults of an old table, whose rows may have been copied to `table`."""
+        own, path = self.definition.described[table], f"{self.definition.name}.{table}"
+        for pair in pairs_of(source["type"], own["type"], path):
+            if pair.old is not None:
+                self._compare_defaults(pair, pair.old)
+
     def _compare_defaults(self, pair: Pair, old: Fields) -> None:
         record, indexes = self._records.get(id(pair.own)), self.definition.indexes.values()
         indexed = {field for index in indexes for path in index.paths for field in path}

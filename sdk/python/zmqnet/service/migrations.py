@@ -80,10 +80,31 @@ class Chain:
         self.schema_text = schema_text
         self.schema: Json = parse_schema(schema_text or b"null") or {"fields": {}}
         self.version = 0  # of the last migration that has run
-        stored = self.schema["fields"].items()
+        self.begin_with(self.schema["fields"])
+
+    def begin_with(self, described: Fields) -> None:
+        """Takes these types for those of the data, as it is now."""
+        stored = described.items()
         self.fields: Fields = {name: field for name, field in stored if not is_table(field)}
         self.tables: Fields = {name: field for name, field in stored if is_table(field)}
         self.written_tables: set[str] = set()  # whose rows may no longer have the described type
+        self._old_tables = dict(self.tables)
+        self._opened: set[int] = set()  # the id() of the description of each table that was used
+
+    def note_use(self, name: str) -> None:
+        if name in self.tables:
+            self._opened.add(id(self.tables[name]))
+
+    def sources(self, own_tables: set[str]) -> list[tuple[str, Json]]:
+        """Each written table of the class, with each old table from which its rows may have been
+        copied: the one that had its name, and those that a migration has used and given up."""
+        given_up = self._opened - {id(self.tables.get(name)) for name in own_tables}
+        return [
+            (name, old)
+            for name in sorted(self.written_tables & own_tables)
+            for old_name, old in self._old_tables.items()
+            if old_name == name or id(old) in given_up
+        ]
 
 
 class StoredData:
@@ -109,7 +130,8 @@ class StoredData:
 
     def table(self, name: str) -> StoredTable:
         """A table that does not exist is empty, and the first write creates it."""
-        return StoredTable(self, check_name(name))
+        self._chain.note_use(check_name(name))
+        return StoredTable(self, name)
 
     def work(self, function: str) -> StoredWork:
         """The stored timers or tasks of a function."""
@@ -144,6 +166,7 @@ class StoredData:
             raise ValueError(f"{name} cannot be renamed, because the table {new_name} has rows")
         if not target:
             tables[new_name] = tables[name]
+            self._chain.written_tables.discard(new_name)
             if name in self._chain.written_tables:
                 self._chain.written_tables.add(new_name)
         for key, record in self._scan(source._prefix):

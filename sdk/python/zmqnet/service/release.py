@@ -90,6 +90,8 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
     audit = Audit(cls, old)
     definition, fields = audit.definition, audit.definition.described
     own_tables = {table.stored_name for table in definition.tables.values()}
+    for name, source in chain.sources(own_tables):
+        audit.compare_with_source(name, source)
     for name in values.keys() & (own_tables | tables.keys()):
         raise Misfit(f'{name} is a table, but also an ordinary field. Delete data.fields["{name}"]')
     for name in tables.keys() & (fields.keys() - own_tables):
@@ -123,7 +125,10 @@ def rows_of(table: str) -> tuple[bytes, bytes]:
 
 
 class Release:
-    """native/core.c reads `options`, and calls run(). `services` are all those of the replica."""
+    """native/core.c reads `options`, and calls run(). `services` are all those of the replica.
+
+    `via` is the schema of an earlier release, for check_upgrades(). The migrations after its
+    version run as if that release had been installed in between."""
 
     def __init__(
         self,
@@ -133,11 +138,13 @@ class Release:
         services: typing.Iterable[str] = (),
         is_paused: bool = False,
         backs_up: bool = True,
+        via: Json = None,
     ) -> None:
         self.last_error: BaseException | None = None  # only kept in a sandbox
         self._definition = definition
         self._context = context
         self._is_at_replica = is_at_replica
+        self._via = via
         self._chain: Chain | None = None
         info = {
             "queries": list(definition.queries),
@@ -184,6 +191,8 @@ class Release:
             chain = Chain(text)
             if text:
                 check_format(self._definition.name, chain.schema)
+        if self._via and self._via["version"] == version - 1:
+            chain.begin_with({**chain.tables, **chain.fields, **self._via["fields"]})
         data, function = StoredData(store, chain), self._definition.migrations[version].function
         try:
             result = function(data)

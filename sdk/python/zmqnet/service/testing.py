@@ -26,7 +26,7 @@ from .operators import describe
 from .release import Release, Report
 from .store import Store, stored_items
 from .tasks import Abandoned, Order, invoke, report_of
-from .values import Scope
+from .values import Json, Scope
 
 N = typing.TypeVar("N")
 
@@ -146,12 +146,12 @@ class Sandbox(typing.Generic[S]):
             file.writelines(line + b"\n" for line in exchange.lines_of(self._world.read()))
 
     @staticmethod
-    def _on(world: lib.World, service: type[N]) -> Sandbox[N]:
+    def _on(world: lib.World, service: type[N], via: Json = None) -> Sandbox[N]:
         sandbox: Sandbox[N] = Sandbox.__new__(Sandbox)
-        sandbox._start(service, world)
+        sandbox._start(service, world, via)
         return sandbox
 
-    def _start(self, service: type[S], world: lib.World) -> None:
+    def _start(self, service: type[S], world: lib.World, via: Json = None) -> None:
         self._world = world
         self._key: str | None = None
         self._authority = lib.AUTHORITY_ORDINARY
@@ -163,7 +163,7 @@ class Sandbox(typing.Generic[S]):
             "query": self._callbacks.query,
             "next_time": definition.next_time_us,
         }
-        release = Release(definition, context, is_at_replica=False)
+        release = Release(definition, context, is_at_replica=False, via=via)
         self._release = lib.Release(world, definition.declarations, callbacks, release)
         report = Report(*self._release.deploy())
         if isinstance(release.last_error, KeyboardInterrupt):

@@ -19,8 +19,10 @@ from .backups import deploy_on, read_source
 from .catalog import read_schema
 from .definition import Definition
 from .opening import program_of
-from .release import merge
+from .release import merge, rows_of
+from .schema import Merger, Misfit
 from .store import Store
+from .testing import Sandbox
 from .values import Json
 
 PROBLEMS_MAX = 1000
@@ -44,7 +46,7 @@ class Rehearsal:
     bytes_max: int  #: The size limit.
     fits: bool  #: Whether the final size is within the limit, or no larger than before.
     #: Why the release must not be installed: a size that does not fit, records that it cannot read,
-    #: and timers or tasks that it cannot run. The list is empty if there is no such problem.
+    #: tables that it lacks, and timers or tasks that it cannot run. Empty if there is no problem.
     problems: list[str]
 
     def __str__(self) -> str:
@@ -65,7 +67,12 @@ def size_text(size_bytes: int) -> str:
 
 
 def rehearse(
-    service: type, source: Path, *, program: str | None = None, records_bytes_max: int | None = None
+    service: type,
+    source: Path,
+    *,
+    program: str | None = None,
+    records_bytes_max: int | None = None,
+    unused: typing.Collection[str] = (),
 ) -> Rehearsal:
     """Try a release on a copy of the data in memory, and return what its upgrade would cost.
 
@@ -80,6 +87,8 @@ def rehearse(
                        snapshot.
     program            The name of the service, if that is not the name of the class.
     records_bytes_max  The size limit, as for open().
+    unused             The tables that may keep their rows although the class lacks them, such as
+                       "Shop.coupons". Any other such table is a problem.
 
     Raises Failed if a migration fails. Raises Error if the release would be refused, or if the
     source cannot be read."""
@@ -98,6 +107,9 @@ def rehearse(
         n: m.function.__name__ for n, m in sorted(definition.migrations.items()) if n > version
     }
     problems = [] if migrations else problems_in(store, service)[0]  # a migration is validated
+    lacking = sorted(read_schema(store)["fields"].keys() - definition.described.keys())
+    hidden = [f"{definition.name}.{name}" for name in lacking if store.count(*rows_of(name))]
+    problems[:0] = unknown_problems(hidden, unused)
     if not (fits := store.size() <= max(limit, bytes_before)):
         problems.insert(
             0,
@@ -147,10 +159,30 @@ def problems_in(store: Store, cls: type) -> tuple[list[str], list[str]]:
     listed = list(itertools.islice(problems, PROBLEMS_MAX))
     unknown = [f"{pair.path}.{name}" for pair, name, _ in audit.unknown_fields()]
     for name in sorted(schema["fields"].keys() - definition.described.keys()):
-        rows_n = store.count(*layout.range_of(layout.table_prefix(name)))
-        if rows_n or store.get(layout.FIELD + name.encode()):
+        if store.count(*rows_of(name)) or store.get(layout.FIELD + name.encode()):
             unknown.append(f"{definition.name}.{name}")
     return listed, unknown
+
+
+def unknown_problems(paths: list[str], unused: typing.Collection[str]) -> list[str]:
+    return [
+        f"{path} is stored, but the class does not have it. Rename or delete it in a migration, or "
+        "list it in `unused`"
+        for path in paths
+        if path not in set(unused)
+    ]
+
+
+def schema_after(saved: Json, other: Json) -> Json:
+    """The schema of saved data on which the release of `other` has been installed. None if that
+    release would have been refused, or would have added nothing."""
+    if other["version"] != saved["version"]:
+        return other if other["version"] > saved["version"] else None
+    try:
+        fields = Merger([]).fields(saved["fields"], other["fields"], "")
+    except Misfit:
+        return None
+    return None if fields == saved["fields"] else {**saved, "fields": fields}
 
 
 def check_upgrades(
@@ -172,11 +204,12 @@ def check_upgrades(
                names them, such as "Shop.orders[].note".
 
     Raises AssertionError with the problems of each file: a refusal, a failed migration, a record or
-    stored work that the class cannot read, a field that the class lacks, or a default that differs
-    from that of any saved release. A replica cannot notice the last problem if it has skipped that
-    release. A directory without such files fails too."""
+    stored work that the class cannot read, a field that the class lacks, or a changed default. Each
+    file is also upgraded by way of each other saved release that could have followed it, because
+    that release may have given a default to a field that the rows lack. A directory without such
+    files fails too."""
     __tracebackhide__ = True
-    name = program_of(Definition(service), program)
+    name = program_of(definition := Definition(service), program)
     paths = sorted(path for path in pathlib.Path(directory).glob("*") if path.suffix in SUFFIXES)
     if not paths:
         raise AssertionError(
@@ -198,22 +231,23 @@ def check_upgrades(
             continue
         upgraded[path] = world.read()
         problems[path], unknown = problems_in(upgraded[path], service)
-        problems[path] += [
-            f"{field} is stored, but the class does not have it. Delete it in a migration, or list "
-            "it in `unused`"
-            for field in unknown
-            if field not in unused
-        ]
+        problems[path] += unknown_problems(unknown, unused)
 
     audits = {path: Audit(service, schema["fields"]) for path, schema in schemas.items()}
-    for path, store in upgraded.items():
-        has_migrated = schemas[path]["version"] < audits[path].definition.version
-        for skipped, audit in audits.items():
+    for (path, store), other in itertools.product(upgraded.items(), schemas):
+        if schemas[other]["version"] == definition.version:  # so no migration follows it
             # A migration may fill the field in. Otherwise it is absent from any older row.
+            audit, has_migrated = audits[other], schemas[path]["version"] < definition.version
             fields = audit.changed.keys() & (set() if has_migrated else audits[path].added)
             found = [audit.changed[field] for field in sorted(fields)]
             for problem in found or itertools.islice(audit.unreadable(store, only_changed=True), 1):
-                problems[path].append(f"compared with {skipped.name}, {problem}")
+                problems[path].append(f"compared with {other.name}, {problem}")
+        elif via := schema_after(schemas[path], schemas[other]):
+            try:
+                Sandbox._on(read_source(path, name), service, via)
+            except Error as error:
+                problems[path].append(f"by way of {other.name}, {error}")
+                cause = cause or error.__cause__
 
     lines = [f"{path}: {text}" for path in paths for text in problems[path][:PROBLEMS_SHOWN]]
     if lines:

@@ -170,7 +170,11 @@ def rehearse(arguments: argparse.Namespace) -> None:
     limit = target.options["records_bytes_max"]
     limit = limit.get(target.cls) if isinstance(limit, dict) else limit
     result = upgrades.rehearse(
-        target.cls, arguments.source, program=target.name, records_bytes_max=limit
+        target.cls,
+        arguments.source,
+        program=target.name,
+        records_bytes_max=limit,
+        unused=arguments.unused,
     )
     print(result, flush=True)
     if result.problems:
