@@ -131,8 +131,8 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `the ${noun} was not run, because the replica's state of ${log} has diverged. ` +
             SEE_STATUS,
         EAPPLY:
-            `the replica could not run the ${noun}, because its release does not fit the data, it ` +
-            "has stopped applying entries, or a query failed there. " +
+            `the replica could not run the ${noun}, because its release does not fit the data, ` +
+            "it has stopped applying entries, or a query failed there. " +
             `The replica logs the cause. ${SEE_STATUS}`,
         EREPLY:
             `the ${noun} was run, but its reply was lost, because the reply was too large or ` +
