@@ -289,6 +289,9 @@ struct zmqnet_stored_work {
     const char *function;
     const void *body;
     size_t body_bytes;
+    /* The converter sets this if it keeps or renames the work, but leaves the conversion of its
+     * body to a later call of zmqnet_migrate_work(). */
+    bool is_unconverted;
 };
 
 /* Returns true to keep the timer or task, and false to discard it. */

@@ -430,6 +430,7 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
     core->execute = options->execute;
     core->query = options->query;
     core->release.arg = options->arg;
+    core->release.records_bytes_max = options->records_bytes_max;
     core->clock_us = zn_clock_us;
     core->notes = (struct zn_notes){on_note, driver};
     zn_entropy(core->secret, sizeof core->secret);

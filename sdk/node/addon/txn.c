@@ -295,6 +295,7 @@ static bool convert_item(struct zmqnet_stored_work *work, void *arg)
         c->body = NULL;
         napi_get_element(env, result, 0, &function);
         napi_get_element(env, result, 1, &body);
+        napi_has_element(env, result, 2, &work->is_unconverted);
         c->has_failed =
             !read_text(env, function, &c->function).at || !copy_text(env, body, &c->body, &bytes);
         if (!c->has_failed) {

@@ -321,6 +321,8 @@ function isTrue(result) {
 }
 
 /* The stored timers and tasks of one function. */
+const UNCONVERTED = true;
+
 class StoredWork {
     #attempt;
     #name;
@@ -331,7 +333,8 @@ class StoredWork {
         this.#name = name;
     }
 
-    /* change(body) returns [name, body], or undefined to discard the item. */
+    /* change(body) returns [name, body], or undefined to discard the item. A third element,
+     * UNCONVERTED, says that the arguments still have their old meaning. */
     #convert(change) {
         const attempt = this.#attempt;
         if (attempt.isConvertingWork)
@@ -378,7 +381,7 @@ class StoredWork {
     discard(test = undefined) {
         if (test !== undefined) checkFunction(test, "discard");
         const isKept = (body) => test && !isTrue(test(this.#argumentsOf(body)));
-        this.#convert((body) => (isKept(body) ? [this.#name, body] : undefined));
+        this.#convert((body) => (isKept(body) ? [this.#name, body, UNCONVERTED] : undefined));
     }
 
     rename(name) {
@@ -386,7 +389,8 @@ class StoredWork {
         this.#convert((body) => {
             const optional = rawMember(body, "optional");
             const tail = optional ? `,"optional":${optional}` : "";
-            return [name, `{"call":"${name}","args":${rawMember(body, "args") ?? "{}"}${tail}}`];
+            const args = rawMember(body, "args") ?? "{}";
+            return [name, `{"call":"${name}","args":${args}${tail}}`, UNCONVERTED];
         });
     }
 }

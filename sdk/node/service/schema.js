@@ -130,10 +130,16 @@ export function compare(definition, store) {
     checkConstants(schema.fields);
     // A copy, because the result shares its objects with the definition.
     const fields = JSON.parse(JSON.stringify(merge(definition, schema)));
-    for (const { table, name } of checkDefaults(store, schema.fields, definition)) {
-        const fieldIn = (all) => (table ? rowFieldsOf(all[table]) : all)[name];
-        const { default: value, optional } = fieldIn(described);
-        Object.assign(fieldIn(fields), { default: value, optional });
+    for (const change of checkDefaults(store, schema.fields, definition)) {
+        // Unlike an ordinary field, a field of a row can become absent again.
+        if (change.table)
+            throw misfit(
+                `the default of ${definition.name}.${pathOf(change)} has changed. The previous ` +
+                    "release may still store rows without that field, whose value would change " +
+                    "too. Keep the old default, or store the value in a migration",
+            );
+        const { default: value, optional } = described[change.name];
+        Object.assign(fields[change.name], { default: value, optional });
     }
     return textOfSchema({ ...schema, version, fields });
 }

@@ -199,14 +199,21 @@ test("the value of an absent field never changes", () => {
     assert.deepEqual(values(old.upgrade(Filling)), [1, 1]);
 
     const present = filled(release(1, 1), { b: 7 });
-    const next = present.upgrade(release(2, 1));
+    command(present, (s) => (s.n = 5));
+    const next = present.upgrade(release(1, 2)).upgrade(release(2, 2, { 2() {} }));
     command(next, (s) => s.t.set(1, {}));
-    assert.deepEqual(values(next), [1, 2]);
-    assert.throws(() => next.upgrade(release(1, 1)), /from 2 to 1/);
+    assert.deepEqual(values(next), [5, 2]);
+    assert.throws(() => next.upgrade(release(1, 2, { 2() {} })), /from 2 to 1/);
 });
 
 const tiered = (name, tier, migrations) =>
     define(() => ({ n: 0, [name]: table({ defaults: tier ? { tier } : {} }) }), { migrations });
+
+test("the default of a row changes only in a migration, even if no row lacks the field yet", () => {
+    const old = filled(tiered("t", "basic"), { tier: "gold" });
+    assert.throws(() => old.upgrade(tiered("t", "pro")), /may still store rows without/);
+    old.upgrade(tiered("t", "pro", { 2() {} }));
+});
 
 test("copied rows keep the defaults of their old table", () => {
     for (const [name, run] of [
@@ -275,6 +282,8 @@ test("a migration converts the stored work of a function whose meaning has chang
     };
     fails(() => old.upgrade(next(toSend)), /refund/);
     fails(() => old.upgrade(next(toCents)), /mail/);
+    const discardsNone = (data) => (toSend(data), data.work("refund").discard(() => false));
+    fails(() => old.upgrade(next(discardsNone)), /refund has changed/);
     fails(
         () => old.upgrade(next((data) => data.work("refund").update(() => {}))),
         /returned nothing/,
@@ -349,6 +358,7 @@ test("every saved release is checked", () => {
         release(true),
         /1.json: the default of t\[\].enforce is false in 2.json, but true now/,
         /1.json: S.old is stored, but unknown/,
+        /2.json: the default of S.t\[\].enforce has changed/,
     );
     reports(
         define(() => ({ t: 0 })),

@@ -340,6 +340,7 @@ static PyObject *release_replaced(struct txn *txn, PyObject *unused)
 
 static bool collect_work(struct zmqnet_stored_work *work, void *dict)
 {
+    work->is_unconverted = true;
     PyObject *id = PyErr_Occurred() ? NULL : py_bytes(work->id, work->id_bytes);
     PyObject *body = id ? py_bytes(work->body, work->body_bytes) : NULL;
     if (body)
@@ -352,6 +353,7 @@ static bool collect_work(struct zmqnet_stored_work *work, void *dict)
 struct replacement {
     const char *function;
     PyObject *bodies;
+    int converts;
 };
 
 static bool replace_work(struct zmqnet_stored_work *work, void *arg)
@@ -362,6 +364,7 @@ static bool replace_work(struct zmqnet_stored_work *work, void *arg)
     Py_XDECREF(id);
     if (body && PyBytes_Check(body)) {
         work->function = replacement->function;
+        work->is_unconverted = !replacement->converts;
         work->body = PyBytes_AsString(body);
         work->body_bytes = (size_t)PyBytes_Size(body);
     }
@@ -385,8 +388,8 @@ static PyObject *write_work(struct txn *txn, PyObject *args)
 {
     struct replacement replacement;
     const char *function;
-    if (!PyArg_ParseTuple(args, "ssO!", &function, &replacement.function, &PyDict_Type,
-                          &replacement.bodies) ||
+    if (!PyArg_ParseTuple(args, "ssO!p", &function, &replacement.function, &PyDict_Type,
+                          &replacement.bodies, &replacement.converts) ||
         !is_usable(txn))
         return NULL;
     int status = zmqnet_migrate_work(txn->txn, function, replace_work, &replacement);

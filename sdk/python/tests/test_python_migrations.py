@@ -241,6 +241,12 @@ def with_timers():
     return sandbox
 
 
+def test_an_async_test_deletes_no_row():
+    code = "async def test(row): return False\nt.delete_where(test)"
+    with pytest.raises(Failed, match="True or False"):
+        priced().upgrade(row_release("name: str; price: str = '0'", migration(code)))
+
+
 def test_a_migration_converts_discards_and_renames_stored_work():
     code = """
         data.work("refund").discard(lambda args: args["amount"] == 2)
@@ -261,6 +267,8 @@ def test_a_migration_converts_discards_and_renames_stored_work():
     [
         ("pass", dict(since=2), "refund"),
         ("pass", dict(name="repay"), "refund"),
+        ("data.work('refund').discard(lambda args: args['amount'] == 2)", dict(since=2), "older"),
+        ("data.work('refund').discard(lambda args: (x for x in ()))", {}, "True or False"),
         ("data.work('refund').update(lambda args: None)", {}, "must return the arguments"),
         (
             "data.work('refund').update(lambda args: {})",

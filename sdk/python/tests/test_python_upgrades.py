@@ -3,6 +3,7 @@
 
 import json
 import re
+import signal
 import sys
 
 import pytest
@@ -110,6 +111,31 @@ def peak_bytes(program):
 
 
 # ---- a sole replica ----
+
+
+def test_the_backup_before_a_migration_does_not_count_its_attempt_as_lost():
+    dies_once = migration("if len(open('attempts').read().split()) == 1: os._exit(9)", TO_CENTS)
+    dies_once = dies_once.replace("file=attempts)", "file=attempts, flush=True)")
+    source = release("cents: int", dies_once)
+    with Mesh(run=0) as mesh:
+        old = Program(mesh, EUROS)
+        add_accounts(old, "1")
+        old.end()
+        assert Program(mesh, source).proc.wait(60) == 9
+        new = Program(mesh, source)
+        assert new.answer() == "None"
+        (backup,) = (mesh.dir / "shop.data/upgrades").iterdir()
+        assert new(f"zmqnet.rehearse(Shop, '{backup}').problems") == "[]"
+
+
+def test_a_higher_limit_ends_the_back_off_of_a_migration_that_did_not_fit():
+    grows = release("euros: str", migration('rows.update(lambda row: {"euros": "1" * 900000})'))
+    with Mesh(run=0) as mesh:
+        old = Program(mesh, EUROS)
+        add_accounts(old, "1", "2")
+        old.end()
+        assert "limit" in Program(mesh, grows, "records_bytes_max=1 << 20").answer()
+        assert Program(mesh, grows, "records_bytes_max=4 << 20").answer() == "None"
 
 
 def test_a_full_store_accepts_the_release_that_purges_it():
@@ -322,6 +348,21 @@ def test_a_failed_migration_keeps_the_quorum_of_two_machines():
         wait_for_failure(restart(mesh, programs, "alpha", CENTS))
         assert programs["bravo"]("shop.call(Shop.deposit, 20)") == "120"
         wait_until(lambda: re.search(FAILURE, mesh.zmqnet("status").out), 60, "the status says why")
+
+
+def test_one_handled_sigterm_ends_the_wait_after_a_failed_migration():
+    waits = """
+import signal, sys
+signal.signal(signal.SIGTERM, lambda *_: None)
+with zmqnet.open(Shop, name="alpha", data_dir="alpha"):
+    sys.exit(0)
+"""
+    with Mesh(2, run=0) as mesh:
+        programs = {name: replica(mesh, EUROS, name) for name in mesh.names}
+        add_accounts(programs["bravo"], "100", "n/a")
+        wait_for_failure(failed := restart(mesh, programs, "alpha", CENTS + waits))
+        failed.proc.signal(signal.SIGTERM)
+        assert failed.proc.wait(60) == 0
 
 
 def test_an_outdated_replica_restarts_and_forwards_the_calls_that_keep_their_meaning():

@@ -180,7 +180,7 @@ class Txn:
         """Frees the records that a migration has replaced. No Scan may continue afterwards."""
     def read_work(self, function: str, /) -> dict[bytes, bytes]:
         """In a migration: the bodies of the function's timers and tasks, by their ids."""
-    def write_work(self, function: str, new_name: str, bodies: dict[bytes, bytes], /) -> None:
+    def write_work(self, function: str, new_name: str, bodies: dict[bytes, bytes], converts: bool, /) -> None:
         """Replaces those bodies, and discards the work whose id is not in `bodies`."""
 
 # ---- core.c ----

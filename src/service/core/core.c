@@ -255,7 +255,8 @@ void zn_core_release_replaced(zmqnet_txn *txn) { zn_txn_release_replaced(txn); }
 
 struct zn_deploy zn_core_deploy(struct zn_core *core)
 {
-    return (struct zn_deploy){&core->call.work, &core->manifest, &core->publication, &core->reply};
+    return (struct zn_deploy){&core->call.work, &core->manifest, &core->publication, &core->reply,
+                              0};
 }
 
 int zn_core_request(zmqnet_txn *txn, struct zn_slice request, struct zn_slice *reply)
@@ -515,10 +516,11 @@ static void claim_empty_store(struct zn_core *core)
 
 /* ---- steps ---- */
 
-static struct result run_rollout_step(struct zn_core *core, struct zn_step_head head,
-                                      struct zn_slice in)
+static struct result run_rollout_step(struct zn_core *core, uint64_t log_id,
+                                      struct zn_step_head head, struct zn_slice in)
 {
-    const struct zn_deploy deploy = zn_core_deploy(core);
+    struct zn_deploy deploy = zn_core_deploy(core);
+    deploy.log_id = log_id;
     zn_core_manifest_read(deploy.manifest, &deploy.work->store);
     return (struct result){zn_deploy_execute(&deploy, head, in), {0}};
 }
@@ -531,7 +533,7 @@ static struct result run_step(struct zn_core *core, const struct zmqnet_request 
     zn_writer_reset(&core->reply);
     bool is_valid = zn_step_take_head(&in, &head);
     if (is_valid && zn_step_is_of_rollout(head.kind))
-        return run_rollout_step(core, head, in);
+        return run_rollout_step(core, request->log_id, head, in);
     if (!core->gate.is_open)
         return refuse_at_gate(core);
     claim_empty_store(core);

@@ -399,6 +399,7 @@ static void begin(const struct zn_deploy *deploy)
         *attempts = (struct zn_attempts){.release = zn_release_hash(release)};
     }
     attempts->term = deploy->work->term;
+    attempts->log_id = deploy->log_id;
 }
 
 /* An attempt that ends without an error does not count. */
@@ -447,6 +448,11 @@ int zn_deploy_execute(const struct zn_deploy *deploy, struct zn_step_head head, 
     struct zn_work *work = deploy->work;
     struct zn_attempts *running = zn_core_manifest_running_attempt(deploy->manifest);
     work->store.txn->ignores_limit = true;
+    /* The backup before a migration contains that running attempt, which was not lost. */
+    if (running && running->log_id != deploy->log_id) {
+        deploy->manifest->attempts_n = 0;
+        running = NULL;
+    }
     if (running && running->term == work->term)
         return continue_attempt(deploy, running, head, in);
     if (running)

@@ -45,6 +45,7 @@ struct zn_deploy {
     /* For PUBLISH: the result of the migration, or NULL. The step may take it, and leave NULL. */
     struct zn_tree_diff **publication;
     struct zn_writer *text; /* keeps a text until the manifest is written */
+    uint64_t log_id;        /* for a step */
 };
 
 /* Executes a step, whose head has been taken from `in`. Returns 0, ZMQNET_CODE_NOT_YET if the step

@@ -6,7 +6,7 @@
  *             n  index...  n  member...  n  attempts...
  *   index     id  state  declaration  error
  *   member    name  announcement  proposal
- *   attempts  release  term  failures_n  losses_n  is_backing_off  ended_us  error
+ *   attempts  release  term  log_id  failures_n  losses_n  is_backing_off  ended_us  error
  *
  * The revision is the version in decimal digits, a space, and a hash in 16 hexadecimal digits.
  */
@@ -63,6 +63,7 @@ void zn_core_manifest_encode(const struct zn_core_manifest *manifest, struct zn_
         const struct zn_attempts *attempts = &manifest->attempts[i];
         zn_writer_add_word(out, attempts->release);
         zn_writer_add_word(out, attempts->term);
+        zn_writer_add_word(out, attempts->log_id);
         zn_writer_add_word(out, attempts->failures_n);
         zn_writer_add_word(out, attempts->losses_n);
         zn_writer_add_word(out, attempts->is_backing_off);
@@ -97,11 +98,18 @@ static bool take_member(struct zn_slice *in, struct zn_stored_member *member)
 
 static bool take_attempts(struct zn_slice *in, struct zn_attempts *attempts)
 {
-    uint64_t words[6];
-    if (!zn_slice_take_words(in, words, 6))
+    uint64_t words[7];
+    if (!zn_slice_take_words(in, words, 7))
         return false;
-    *attempts =
-        (struct zn_attempts){words[0], words[1], words[2], words[3], words[4] != 0, words[5], {0}};
+    *attempts = (struct zn_attempts){
+        .release = words[0],
+        .term = words[1],
+        .log_id = words[2],
+        .failures_n = words[3],
+        .losses_n = words[4],
+        .is_backing_off = words[5] != 0,
+        .ended_us = words[6],
+    };
     return zn_slice_take_sized(in, &attempts->error);
 }
 

@@ -50,8 +50,9 @@ struct zn_stored_member {
 
 /* The attempts of one release to migrate the data. */
 struct zn_attempts {
-    uint64_t release; /* the hash of the release's id and version */
+    uint64_t release; /* zn_release_hash() */
     uint64_t term;    /* in which an attempt is running, or 0 */
+    uint64_t log_id;  /* of the log in which the last attempt began */
     uint64_t failures_n, losses_n;
     bool is_backing_off;
     uint64_t ended_us; /* when the last attempt ended, by the clocks of the majority; 0: unknown */

@@ -65,20 +65,11 @@ void zn_migration_compare(const struct zn_release *release, struct zn_tree recor
 
 /* ---- stored work ---- */
 
-static void convert_item(struct zn_core *core, struct zn_item *item, const char *function,
-                         zmqnet_work_converter *convert, void *arg)
+/* Returns NULL if the release does not declare the function. */
+static bool *old_work_flag(struct zn_core *core, struct zn_slice name)
 {
-    const struct zn_store *store = &core->call.work.store;
-    struct zmqnet_stored_work work = {item->id.at, item->id.n, function, item->body.at,
-                                      item->body.n};
-    if (!convert(&work, arg)) {
-        zn_item_delete(store, item);
-    } else if (zn_core_check_work(store->txn, item->kind, work.function, work.body_bytes)) {
-        zn_item_unqueue(store, item);
-        item->function = zn_slice_of(work.function);
-        item->body = (struct zn_slice){work.body, work.body_bytes};
-        zn_item_write(store, item);
-    }
+    const struct zn_function *function = zn_release_find(&core->release, name);
+    return function ? &core->has_old_work[zn_release_number(&core->release, function)] : NULL;
 }
 
 int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_converter *convert,
@@ -86,15 +77,30 @@ int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_conve
 {
     if (!txn->draft || !txn->may_write)
         return ZMQNET_ESTATE;
-    struct zn_core *core = txn->core;
+    const struct zn_store *store = &txn->core->call.work.store;
     const struct zn_slice name = zn_slice_of(function);
+    bool *flag = old_work_flag(txn->core, name);
+    bool is_old = flag && *flag;
+    if (flag)
+        *flag = false;
     struct zn_item item = {0};
-    while (txn->error == 0 && zn_item_next(&core->call.work.store, "", item.id, &item))
-        if (item.kind != ZN_WORK_PERIODIC && zn_slice_equals(item.function, name))
-            convert_item(core, &item, function, convert, arg);
-    const struct zn_function *declared = zn_release_find(&core->release, name);
-    if (declared)
-        core->has_old_work[zn_release_number(&core->release, declared)] = false;
+    while (txn->error == 0 && zn_item_next(store, "", item.id, &item)) {
+        if (item.kind == ZN_WORK_PERIODIC || !zn_slice_equals(item.function, name))
+            continue;
+        struct zmqnet_stored_work work = {item.id.at,   item.id.n,   function,
+                                          item.body.at, item.body.n, .is_unconverted = false};
+        if (!convert(&work, arg)) {
+            zn_item_delete(store, &item);
+        } else if (zn_core_check_work(txn, item.kind, work.function, work.body_bytes)) {
+            zn_item_unqueue(store, &item);
+            item.function = zn_slice_of(work.function);
+            item.body = (struct zn_slice){work.body, work.body_bytes};
+            zn_item_write(store, &item);
+            flag = old_work_flag(txn->core, item.function);
+            if (flag)
+                *flag |= is_old && work.is_unconverted;
+        }
+    }
     return txn->error;
 }
 
@@ -163,7 +169,7 @@ static void mark_old_work(struct run *run, uint32_t version)
     for (struct zn_queue_entry head = {0}; next_queue(run->store, &head);) {
         const struct zn_function *function = zn_release_find(release, head.function);
         if (function && function->since == version)
-            run->core->has_old_work[zn_release_number(release, function)] = true;
+            *old_work_flag(run->core, head.function) = true;
     }
 }
 

@@ -101,6 +101,7 @@ struct zn_release {
     struct zn_writer copies;
     struct zn_slice *indexes;
     struct zn_writer announcement; /* encoded */
+    uint64_t records_bytes_max;    /* the option of this replica's log */
 
     struct zn_core_limits limits;
 };
@@ -127,10 +128,13 @@ static inline uint32_t zn_release_number(const struct zn_release *release,
     return (uint32_t)(function - release->functions);
 }
 
-/* Identifies the release in the manifest's record of attempts. */
+/* Identifies the release in the manifest's record of attempts. Raising the size limit, or skipping
+ * the backup, may cure a failure. So either change makes it another release. */
 static inline uint64_t zn_release_hash(const struct zn_release *release)
 {
-    return zn_slice_hash(release->options.id) + release->options.version;
+    const struct zn_release_options *options = &release->options;
+    uint64_t settings = 2 * release->records_bytes_max + options->skips_backup;
+    return zn_slice_hash(options->id) + options->version + settings * UINT64_C(0x9e3779b97f4a7c15);
 }
 
 /* Returns whether the text may be the name of a function. */

@@ -96,6 +96,40 @@ static bool is_announced(struct zn_rollout *r)
     return zn_slice_equals(own_member(r).announcement, zn_writer_slice(&r->release->announcement));
 }
 
+static bool may_announce(struct zn_rollout *r)
+{
+    return r->has_caught_up && r->manifest.is_stored &&
+           r->manifest.version == r->release->options.version &&
+           !zn_core_manifest_running_attempt(&r->manifest) &&
+           r->facts.is_member(zn_slice_of(r->member), r->facts.arg);
+}
+
+static bool needs_comparison(const struct zn_rollout *r)
+{
+    if (!r->release->options.compare)
+        return false;
+    return r->job == ZN_JOB_COMPARE || !r->has_compared ||
+           r->comparison.schema_hash != r->manifest.schema_hash;
+}
+
+static bool are_indexes_built(struct zn_rollout *r)
+{
+    const struct zn_release_options *options = &r->release->options;
+    for (uint32_t i = 0; i < options->indexes_n; i++) {
+        const struct zn_stored_index *index =
+            zn_core_manifest_index(&r->manifest, options->indexes[i]);
+        if (!index || (index->state != ZN_INDEX_BUILT && index->state != ZN_INDEX_IN_USE))
+            return false;
+    }
+    return true;
+}
+
+/* Rule 7. An announcement that adds nothing leaves no trace, so it need not wait. */
+static bool waits_for_siblings(const struct zn_rollout *r)
+{
+    return r->facts.siblings < ZN_STAGE_BACKED_UP && (r->extends_schema || r->has_proposed);
+}
+
 /* The clocks let a back-off outlast restarts. The monotonic time ends it if the clocks are
  * wrong. */
 static uint64_t backoff_left_us(const struct zn_rollout *r, const struct zn_attempts *attempts)
@@ -232,6 +266,14 @@ static void judge_same_version(struct zn_rollout *r)
         set_standing(r, ZN_STANDING_EXECUTING, ZN_STAGE_DONE, ZN_PREFERENCE_EXECUTES);
         r->report.is_ready = true;
         r->has_proposed = false;
+    } else if (may_announce(r) && !needs_comparison(r) && are_indexes_built(r)) {
+        r->stage = ZN_STAGE_BACKED_UP;
+        if (waits_for_siblings(r)) {
+            set_standing(r, ZN_STANDING_WAITING, r->stage, ZN_PREFERENCE_INDEXES);
+            r->report.is_ready = !r->facts.is_full_member && r->facts.does_leader_execute;
+            WRITE_TEXT(r->report.why,
+                       "another service of this process is not ready for the upgrade");
+        }
     } else if (r->has_proposed) {
         set_standing(r, ZN_STANDING_INDEXING, ZN_STAGE_BLOCKED, ZN_PREFERENCE_INDEXES);
         WRITE_TEXT(r->report.why, "a new index is being built");
@@ -444,22 +486,6 @@ static bool take_propose(struct zn_rollout *r, struct zn_writer *out, uint32_t i
     return true;
 }
 
-static bool may_announce(struct zn_rollout *r)
-{
-    return r->has_caught_up && r->manifest.is_stored &&
-           r->manifest.version == r->release->options.version &&
-           !zn_core_manifest_running_attempt(&r->manifest) &&
-           r->facts.is_member(zn_slice_of(r->member), r->facts.arg);
-}
-
-static bool needs_comparison(const struct zn_rollout *r)
-{
-    if (!r->release->options.compare)
-        return false;
-    return r->job == ZN_JOB_COMPARE || !r->has_compared ||
-           r->comparison.schema_hash != r->manifest.schema_hash;
-}
-
 /* Rule 2. */
 static bool take_release_step(struct zn_rollout *r, struct zn_writer *out)
 {
@@ -468,15 +494,13 @@ static bool take_release_step(struct zn_rollout *r, struct zn_writer *out)
         return own_member(r).proposal.n > 0 && take_propose(r, out, 0);
     if (needs_comparison(r))
         return false;
-    bool are_built = true;
     for (uint32_t i = 0; i < options->indexes_n; i++) {
         const struct zn_stored_index *index =
             zn_core_manifest_index(&r->manifest, options->indexes[i]);
         if (!index || (index->state != ZN_INDEX_IN_USE && !r->has_proposed))
             return take_propose(r, out, options->indexes_n);
-        are_built &= index->state == ZN_INDEX_BUILT || index->state == ZN_INDEX_IN_USE;
     }
-    if (!are_built)
+    if (!are_indexes_built(r) || waits_for_siblings(r))
         return false;
     add_head(r, out, ZN_STEP_ANNOUNCE, 0);
     zn_writer_add_sized(out, zn_slice_of(r->member));
@@ -559,6 +583,8 @@ static void comparison_ended(struct zn_rollout *r, int code, struct zn_slice why
 {
     size_t bytes = r->comparison.text.bytes.n + r->release->announcement.bytes.n;
     r->has_compared = code == 0;
+    r->extends_schema =
+        zn_slice_hash(zn_writer_slice(&r->comparison.text)) != r->comparison.schema_hash;
     ZN_SOMETIMES(code != 0 && code != ZMQNET_CODE_NOT_YET, "a release does not fit the schema");
     if (code != 0 && code != ZMQNET_CODE_NOT_YET)
         WRITE_TEXT(r->refusal, "%.*s%s", SHOWN(why), why.n > 0 ? "" : "the release is refused");

@@ -17,7 +17,8 @@
  *      The back-off always ends, and does not delay any other release.
  *   6. An attempt fails if it stops making progress.
  *   7. The services of one process migrate together. None is cloned until this replica leads all of
- *      them, and none is published until all are validated and backed up.
+ *      them, and none is published until all are validated and backed up. A service that only adds
+ *      fields or indexes announces them at that same point.
  *   8. A replica that cannot execute keeps running if another replica may need its vote.
  */
 #ifndef ZN_SERVICE_CORE_ROLLOUT_H
@@ -81,8 +82,8 @@ enum zn_stage {
     ZN_STAGE_WANTED,
     ZN_STAGE_LEADING,
     ZN_STAGE_VALIDATED,
-    ZN_STAGE_BACKED_UP,
-    ZN_STAGE_DONE, /* it needs no migration */
+    ZN_STAGE_BACKED_UP, /* or it needs no migration, and only its announcement is missing */
+    ZN_STAGE_DONE,      /* it needs no migration */
 };
 
 /* The preferences of rule 4. The member with the highest one should lead. */
@@ -139,7 +140,8 @@ struct zn_rollout {
     /* Rule 2. */
     struct zn_comparison comparison;
     bool has_compared, has_proposed;
-    bool is_proposing; /* the step PROPOSE that was sent last is not a withdrawal */
+    bool extends_schema; /* by the last comparison */
+    bool is_proposing;   /* the step PROPOSE that was sent last is not a withdrawal */
     char refusal[ZN_ROLLOUT_TEXT_BYTES]; /* "" unless the release is refused */
 
     /* The attempt that this replica is running. Its term is 0 if there is none. */

@@ -348,11 +348,16 @@ class Service(Handle[S]):
         options = self._key, self._timeout, self._ready_timeout, self._authority
         return AsyncService(self._host, self._hosted, *options)
 
+    def _must_wait(self, since: float, signals: object) -> bool:
+        """In `with open(...)`, both open() and `with` wait. A signal must end both waits."""
+        self._host.has_stop_signal |= bool(signals)
+        return not self._is_ready(since) and not self._host.has_stop_signal
+
     def __enter__(self) -> Self:
         since = time.monotonic()
         try:
             with process.noting_stop_signals() as signals:
-                while not self._is_ready(since) and not signals and not process.is_uwsgi_master():
+                while self._must_wait(since, signals) and not process.is_uwsgi_master():
                     pause(OPENING_POLL_SECONDS)
         except BaseException:
             self.close()
@@ -369,7 +374,7 @@ class Service(Handle[S]):
         since = time.monotonic()
         try:
             with process.noting_stop_signals() as signals:
-                while not self._is_ready(since) and not signals:
+                while self._must_wait(since, signals):
                     await asyncio.sleep(OPENING_POLL_SECONDS)
         except BaseException:
             await self.aio.close()

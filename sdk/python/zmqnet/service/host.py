@@ -56,6 +56,7 @@ class Host:
         self.pid = os.getpid()
         self.is_ready = False  # it has been, and then stays so
         self.is_closed = False
+        self.has_stop_signal = False  # it has arrived while the program waited for readiness
         self.is_awaited = False  # somebody waits for it, and will see `failure`
         self.failure: Exception | None = None
         self.waits_for = STARTING  # what only this process knows about the wait

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections.abc
 import datetime
+import inspect
 import math
 import typing
 
@@ -211,6 +212,14 @@ class StoredData:
             self._store.release_replaced()
 
 
+def is_true(result: object) -> bool:
+    """A coroutine or a generator is always true, so such a test would delete everything."""
+    if inspect.iscoroutine(result) or inspect.isgenerator(result):
+        result.close()
+        raise TypeError("the test must be an ordinary function that returns True or False")
+    return bool(result)
+
+
 def check_name(name: str) -> str:
     if type(name) is not str or not name:
         raise TypeError(f"a migration needs a stored name as a str, not {show(name)}")
@@ -281,7 +290,7 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
         """Deletes each row for which test(row) is true."""
 
         def visit(key: bytes, _key_text: bytes, text: bytes) -> None:
-            if test(from_text(text)):
+            if is_true(test(from_text(text))):
                 self._data._delete(key)
 
         self._visit(visit)
@@ -384,13 +393,13 @@ class StoredWork:
                 raise TypeError(f"the function must return the arguments, not {show(args)}")
             return {**call, "args": args}
 
-        self._replace(change, self._function)
+        self._replace(change, self._function, converts=True)
 
     def discard(self, test: typing.Callable[[dict[str, typing.Any]], object] | None = None) -> None:
         """Deletes all of the work, or only the calls for which test(args) is true."""
 
         def change(call: Json) -> Json:
-            return call if test and not test(dict(call.get("args", {}))) else None
+            return call if test and not is_true(test(dict(call.get("args", {})))) else None
 
         self._replace(change, self._function)
 
@@ -416,7 +425,9 @@ class StoredWork:
         check_plain(args)
         return dump({"call": self._function, "args": args})
 
-    def _replace(self, change: typing.Callable[[Json], Json], new_name: str) -> None:
+    def _replace(
+        self, change: typing.Callable[[Json], Json], new_name: str, converts: bool = False
+    ) -> None:
         store = self._data._store
         bodies = store.read_work(self._function)
         for id in list(bodies):
@@ -428,5 +439,5 @@ class StoredWork:
             except Exception as error:
                 self._data._failure = error, f"{self._function} ({id.decode(errors='replace')})"
                 raise
-        store.write_work(self._function, new_name, bodies)
+        store.write_work(self._function, new_name, bodies, converts)
         store.release_replaced()

@@ -738,6 +738,23 @@ CASE(the_services_of_a_process_pass_each_stage_together)
     assert_int_equal(number(), 2);
 }
 
+CASE(a_service_stores_its_new_fields_only_together_with_its_siblings)
+{
+    struct member *bravo = start(BRAVO, (struct program){.id = "2", .schema = "second"});
+    bravo->siblings = ZN_STAGE_BLOCKED;
+    settle();
+    assert_stands(BRAVO, "waiting");
+    assert_true(has_schema("first") && bravo->rollout.stage == ZN_STAGE_BACKED_UP);
+    assert_true(bravo->rollout.preference < ZN_PREFERENCE_EXECUTES);
+    bravo->siblings = ZN_STAGE_BACKED_UP;
+    settle();
+    assert_true(has_schema("second"));
+
+    start(BRAVO, (struct program){.id = "3", .schema = "second"})->siblings = ZN_STAGE_BLOCKED;
+    settle();
+    assert_stands(BRAVO, "executing");
+}
+
 /* ---- what an attempt checks ---- */
 
 static void assert_fails(struct program program, const char *reason)
