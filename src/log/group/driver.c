@@ -194,7 +194,10 @@ void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *ev
     if (replica->member.id != 0 || replica->wanted != ZMQNET_ROLE_NONE)
         zn_group_resume(group);
     zn_replicas_peer_changed(&group->actor, slot, event->state);
-    if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
+    if (!zn_group_is_running(group))
+        return;
+    zn_room_peer_changed(group, slot);
+    if (group->quiescence.is_quiesced)
         return;
     if (event->state == ZMQNET_STATE_UP)
         zn_proposals_connected(&group->calls.proposals, slot);

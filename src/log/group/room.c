@@ -47,6 +47,13 @@ void zn_room_report_if_due(struct zn_group *group, int leader)
     peer->repeat_us = group->actor.now_us + REPEAT_US;
 }
 
+void zn_room_peer_changed(struct zn_group *group, int slot)
+{
+    struct zn_peer_room *peer = peer_room(group, slot);
+    if (peer)
+        peer->repeat_us = 0;
+}
+
 void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report)
 {
     struct zn_peer_room *peer = peer_room(group, from);

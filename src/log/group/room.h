@@ -6,7 +6,8 @@
  *
  *   1. A follower reports its room to the leader ahead of an acknowledgement, if the room has
  *      changed notably, and once a second in any case. So the leader knows the effect of all the
- *      entries that the follower has acknowledged.
+ *      entries that the follower has acknowledged. After a change of the connection, the
+ *      follower reports again, because the peer may have restarted or missed the last report.
  *   2. The leader appends a command only if it fits into the room of a majority of the voters that
  *      are up. Otherwise the command waits for compaction. If a majority has been short of space
  *      for some seconds, the command is refused at once, so that its caller gets a definite answer.
@@ -34,6 +35,8 @@ struct zn_group;
  * before each AppendEntries response. zn_room_receive() handles a report that arrives. */
 void zn_room_report_if_due(struct zn_group *group, int leader);
 void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report);
+/* Makes the next report to this replica due (rule 1). Call it when the connection changes. */
+void zn_room_peer_changed(struct zn_group *group, int slot);
 
 /* At the leader: returns the room, in bytes, of a majority of the voters that are up (rule 2). */
 uint64_t zn_room_of_majority(const struct zn_group *group);
