@@ -305,12 +305,12 @@ static uint64_t failed_appends_n[SIM_LOGS_MAX];
 uint64_t sim_workload_failed_appends(unsigned log) { return failed_appends_n[log]; }
 
 /* The calls of a replica that was removed, or has yet to be added to a running log, fail although
- * the log works. */
+ * the log works. So do the calls of a client that has the address of no replica. */
 static bool is_at_outsider(const struct call *call)
 {
     const struct sim_host *host = call->at->host;
     if (!host->is_replica)
-        return false;
+        return sim_world.are_clients_stranded;
     bool is_newcomer =
         sim_verdict_replica(call->at)->term == 0 && sim_history_length(call->at->number) > 0;
     return !host->listing.listed || is_newcomer;

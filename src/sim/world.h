@@ -270,6 +270,8 @@ struct sim_world {
     bool spares_last_log;
     enum sim_load load;
     bool in_recipe;
+    /* The only replica has moved, and the clients have yet to get its new address. */
+    bool are_clients_stranded;
     /* A recipe relies on the snapshot that a replica takes when it stops. New processes then use
      * the default `stop_snapshot_ms`, instead of a random value that may prevent the snapshot. */
     bool needs_stop_snapshots;
