@@ -7,6 +7,7 @@
 #include "service/pool.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
+#include "sim/model.h"
 #include "sim/program.h"
 #include "sim/rollouts.h"
 #include "sim/verdict.h"
@@ -414,6 +415,14 @@ void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *
     if (code != first->code || (needs_reply && !has_reply))
         SIM_FAIL(WORK, log->host, "log %u: a repeat gets another outcome than the first call",
                  log->number);
+}
+
+void sim_work_postponed(const struct sim_host_log *log, const struct zmqnet_request *request)
+{
+    bool is_append = request->authority == ZMQNET_AUTHORITY_ORDINARY &&
+                     request->body_bytes != sizeof(struct ticket);
+    if (is_append && sim_model_is_memory_short())
+        sim_program_receive(log->host, request->body, request->body_bytes)->may_be_aborted = true;
 }
 
 bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,

@@ -41,6 +41,9 @@ void sim_work_before_execution(const struct sim_host_log *log, const struct zmqn
                                const zmqnet_txn *txn);
 void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *txn, int code,
                               const void *reply, size_t reply_bytes);
+/* The core has refused a request for now, perhaps without calling the program. Memory can still
+ * run out for the entry of that refusal, which aborts the request. */
+void sim_work_postponed(const struct sim_host_log *log, const struct zmqnet_request *request);
 /* The core has counted an attempt of this term as lost. */
 void sim_work_check_loss(const struct sim_host_log *log, uint64_t term);
 

@@ -49,6 +49,8 @@ int __wrap_zn_core_execute(struct zn_core *core, const struct zmqnet_request *re
         sim_memory_set_scarce(true);
     int code = __real_zn_core_execute(core, request, txn, reply, reply_bytes);
     sim_work_after_execution(log, txn, code, *reply, *reply_bytes);
+    if (code == ZMQNET_CODE_NOT_YET)
+        sim_work_postponed(log, request);
     if (txn->publication)
         sim_rollouts_check_publication(log);
     return code;
