@@ -14,6 +14,7 @@
 #include "log/host/log.h"
 #include "os/clock.h"
 #include "os/file.h"
+#include "os/fork.h"
 #include "os/memory.h"
 #include "os/worker.h"
 #include "service/core/scheduler.h"
@@ -45,6 +46,7 @@ struct job {
 struct zn_rollout_driver {
     struct zn_rollout_driver_options options;
     char member[ZN_NAME_MAX + 1];
+    unsigned fork_generation;
     struct cohort *cohort;
     uint32_t position;                  /* in the cohort */
     struct zn_backup_schedule *backups; /* NULL if the release writes no backup */
@@ -435,6 +437,7 @@ int zn_rollout_driver_open(struct zn_rollout_driver **opened,
     zmqnet_node *node = options->raft->actor->node;
     *opened = driver;
     driver->options = *options;
+    driver->fork_generation = zn_fork_generation();
     driver->cohort = cohort;
     driver->position = cohort->n++;
     cohort->refs++;
@@ -458,8 +461,16 @@ void zn_rollout_driver_report(struct zn_rollout_driver *driver, struct zn_rollou
     zn_mutex_unlock(&driver->lock);
 }
 
+/* A child of fork() does not have the worker's thread, and the lock may be held for ever. */
+static bool is_inherited(const struct zn_rollout_driver *driver)
+{
+    return driver->fork_generation != zn_fork_generation();
+}
+
 void zn_rollout_driver_detach(struct zn_rollout_driver *driver)
 {
+    if (is_inherited(driver))
+        return;
     zn_mutex_lock(&driver->lock);
     bool was_detached = driver->is_detached;
     driver->is_detached = true;
@@ -476,7 +487,8 @@ void zn_rollout_driver_detach(struct zn_rollout_driver *driver)
 void zn_rollout_driver_close(struct zn_rollout_driver **opened)
 {
     struct zn_rollout_driver *driver = *opened;
-    if (!driver)
+    *opened = NULL;
+    if (!driver || is_inherited(driver))
         return;
     zn_rollout_driver_detach(driver);
     zn_worker_join(&driver->worker);
@@ -496,5 +508,4 @@ void zn_rollout_driver_close(struct zn_rollout_driver **opened)
     pthread_cond_destroy(&driver->changed);
     pthread_mutex_destroy(&driver->lock);
     free(driver);
-    *opened = NULL;
 }

@@ -814,7 +814,7 @@ asyncio.run(main())"""
             """
 with replica("bravo") as bravo:
     until(lambda: bravo.status().peers["alpha"].state == "up")
-    assert type(raised(bravo.ask, "alpha", "a step", channel=254, timeout=0.2)) is not zmqnet.Refused
+    assert type(raised(bravo.ask, "alpha", "unhandled", channel=7)) is zmqnet.Refused
     assert client.reload("alpha").name == "alpha"
     until(lambda: client.status("alpha").peers["bravo"].state == "up")""",
         )

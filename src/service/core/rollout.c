@@ -326,7 +326,7 @@ static void judge_failure(struct zn_rollout *r, const struct zn_attempts *attemp
                    "because the process died or lost the leadership. Nothing was changed",
                    attempts->losses_n, report->release_version);
     size_t n = strlen(report->why);
-    if (report->is_fatal)
+    if (report->is_fatal && r->facts.clock_us != 0) /* a sandbox has no clock, and no back-off */
         write_text(report->why + n, sizeof report->why - n,
                    ". This release tries again if it is started after %" PRIu64 " s",
                    (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
