@@ -100,9 +100,18 @@ export class Host {
     /* Whether a call must wait for the startup. Throws if the call cannot wait any longer. */
     #mustWait(isLate) {
         if (this.#failure) throw this.#failure;
-        if (this.#isReady || this.#closing.signal.aborted) return false;
+        if (this.#isReady || this.#closing.signal.aborted || this.#forwardsCalls()) return false;
         if (isLate) throw this.#notReady();
         return true;
+    }
+
+    /* Whether this replica's migration has failed, and an older release serves instead. The health
+     * report decides, because a worker that does not run the replica has no other source. */
+    #forwardsCalls() {
+        if (!this.#health || this.#health.verdict === "unavailable") return false;
+        return this.#health.problems.some(
+            ({ code, machine }) => code === "migration_failed" && machine === this.#settings.name,
+        );
     }
 
     /* The message has no remedy, because the users of a product may see it. */

@@ -173,6 +173,15 @@ def test_a_rollback_after_a_failed_migration_loses_no_write(three):
     assert deposit(cluster.restart("alpha", "bank(3)").opened(), 0) == 123
 
 
+def test_a_replica_whose_migration_has_failed_forwards_calls(three):
+    cluster = Cluster(three, "bank()")
+    cluster["bravo"](ADA), cluster["bravo"](BOB)
+    cluster.options = {"wait": False}
+    failed = cluster.restart("alpha", "bank(2)").opened()
+    assert deposit(failed, 20) == 120
+    assert failed("s.release()") == 1
+
+
 def test_an_outdated_replica_restarts_and_votes_and_forwards_calls(three):
     cluster = Cluster(three, "bank()")
     cluster["bravo"](ADA)

@@ -350,6 +350,20 @@ def test_a_failed_migration_keeps_the_quorum_of_two_machines():
         wait_until(lambda: re.search(FAILURE, mesh.zmqnet("status").out), 60, "the status says why")
 
 
+def test_a_replica_whose_migration_has_failed_forwards_the_calls_that_keep_their_meaning():
+    with Mesh(2, run=0) as mesh:
+        programs = {name: replica(mesh, EUROS, name) for name in mesh.names}
+        add_accounts(programs["bravo"], "100", "n/a")
+        programs["alpha"].proc.kill()
+        workers = [replica(mesh, CENTS, "alpha", "wait=False") for _ in range(2)]
+        for worker in workers:
+            assert worker("shop.call(Shop.where)") == str(programs["bravo"].proc.pid)
+        changed = "shop.using(timeout=5).call(Shop.deposit, 1)"
+        wait_until(lambda: workers[0](changed).startswith("Refused 501"), 60, "a refusal")
+        assert workers[0]("shop.call(Shop.delete, 1), shop.call(Shop.count)") == "(None, 1)"
+        assert programs["bravo"]("shop.call(Shop.deposit, 0)") == "100"
+
+
 def test_one_handled_sigterm_ends_the_wait_after_a_failed_migration():
     waits = """
 import signal, sys

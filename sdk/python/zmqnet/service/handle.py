@@ -94,6 +94,8 @@ class Call:
             return False
         if host.failure:
             raise host.failure
+        if host.forwards_calls():
+            return False
         if process.is_uwsgi_master():
             text = (
                 "the master of uWSGI cannot make calls. Make them in a worker, or use --lazy-apps"

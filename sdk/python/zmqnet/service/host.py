@@ -186,6 +186,16 @@ class Host:
                 return running.replica.health(log=log, timeout=timeout)
         return self.services[0].client.health(log=log, timeout=timeout)
 
+    def forwards_calls(self) -> bool:
+        """Whether this replica's migration has failed, and an older release serves instead. The
+        health report decides, because a worker that does not run the replica has no other source.
+        """
+        health = self._health
+        if not health or health.verdict == "unavailable":
+            return False
+        wanted = ("migration_failed", self.settings.name)
+        return any((problem.code, problem.machine) == wanted for problem in health.problems)
+
     def not_ready(self) -> NoLeader:
         """The error for a wait that has lasted too long. Its message has no remedy, because the
         users of a product may see it."""
