@@ -1297,7 +1297,7 @@ struct zmqnet_raft_status {
      * "indexing"   the release is waiting for a new index
      * "waiting"    the release needs a migration, which has not started at this replica
      * "migrating"  this replica is migrating the data, and writes wait meanwhile
-     * "failed"     the release's migration has failed, and will be tried again later
+     * "failed"     the release's migration has failed or hangs
      * "outdated"   the data has a later version than the release
      * "refused"    the release does not fit the data
      * "stateless"  the replica keeps no records, so its release does not matter */
@@ -1310,7 +1310,7 @@ struct zmqnet_raft_status {
     const char *migration_phase;
     uint32_t migration;      /* the number of the migration that is running, or that ran last */
     uint64_t migration_rows; /* the records that this migration, or a later phase, has handled */
-    uint64_t migration_retry_us; /* after a failure: about how long until the next attempt */
+    uint64_t migration_retry_us; /* about how long until a failed migration is tried again, or 0 */
 };
 
 /* Get the i-th member from the status of a log.

@@ -327,7 +327,7 @@ static void log_change(struct zn_rollout_driver *driver, const struct zn_rollout
                      "the data now has version %" PRIu32, report->data_version);
     else if (is == ZN_STANDING_MIGRATING)
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "migration.started", "%s", report->why);
-    else if (is == ZN_STANDING_FAILED && report->is_fatal)
+    else if (is == ZN_STANDING_FAILED && (report->is_fatal || report->retry_us == 0))
         zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "migration.failed", "%s", report->why);
     else if (is == ZN_STANDING_FAILED)
         zn_actor_log(actor, ZMQNET_LEVEL_ERROR, "migration.failed",

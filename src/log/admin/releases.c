@@ -96,11 +96,12 @@ static void report_failure(struct zn_findings *f, const struct zn_survey_log *r,
 {
     ZN_FOUND(f, MIGRATION_FAILED, name, true,
              "The new version of the application at %s could not upgrade the data.", name);
-    ZN_ADVISE(f,
-              "Install a corrected release at %s, or go back to the previous release. The next "
-              "attempt starts in about %" PRIu64 " s, or at once after `zmqnet retry%s%s "
-              "migration`.",
-              name, (uint64_t)(own->migration_retry_us / ZN_SECOND), log_option(r), r->log->name);
+    ZN_ADVISE(f, "Install a corrected release at %s, or go back to the previous release.", name);
+    if (own->migration_retry_us > 0)
+        ZN_ADVISE(f,
+                  "The next attempt starts in about %" PRIu64 " s, or at once after `zmqnet "
+                  "retry%s%s migration`.",
+                  (uint64_t)(own->migration_retry_us / ZN_SECOND), log_option(r), r->log->name);
     advise_with_reason(f, name, own);
 }
 

@@ -152,6 +152,8 @@ static uint64_t backoff_left_us(const struct zn_rollout *r, const struct zn_atte
 
 static void cancel_job(struct zn_rollout *r)
 {
+    if (r->job_term != 0)
+        r->cancelled_us = r->facts.now_us;
     r->job_term = 0;
     if (r->job == ZN_JOB_MIGRATE)
         r->migration.draft.is_cancelled = true;
@@ -332,6 +334,13 @@ static void judge_failure(struct zn_rollout *r, const struct zn_attempts *attemp
                    (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
 }
 
+/* The library cannot interrupt native code, and the next attempt needs the same thread. */
+static bool does_cancelled_job_hang(const struct zn_rollout *r)
+{
+    return r->job == ZN_JOB_MIGRATE &&
+           r->facts.now_us - r->cancelled_us >= r->release->limits.migration_backoff_us;
+}
+
 /* Rules 3 to 5. */
 static void judge_pending_migration(struct zn_rollout *r)
 {
@@ -348,6 +357,12 @@ static void judge_pending_migration(struct zn_rollout *r)
         judge_refusal(r, false);
         return;
     }
+    if (does_cancelled_job_hang(r)) {
+        set_standing(r, ZN_STANDING_FAILED, ZN_STAGE_BLOCKED, ZN_PREFERENCE_VOTES);
+        WRITE_TEXT(report->why, "the migration was cancelled, but has not returned. Nothing was "
+                                "changed. Restart the replica to try again");
+        return;
+    }
     if (is_backing_off && backoff_left_us(r, attempts) > 0) {
         judge_failure(r, attempts);
         return;
@@ -359,7 +374,7 @@ static void judge_pending_migration(struct zn_rollout *r)
     if (!facts->is_full_member)
         reason = ", which only a full member can start";
     else if (r->job != ZN_JOB_NONE)
-        reason = ", because its last attempt has not returned. If this lasts, restart the replica";
+        reason = ", because its last attempt has not returned yet";
     else if (facts->siblings == ZN_STAGE_BLOCKED)
         reason = ", because another service of this process is not ready for the upgrade";
     WRITE_TEXT(report->why, "this release is waiting for migration %" PRIu32 "%s", next_version,

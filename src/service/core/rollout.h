@@ -34,7 +34,7 @@
  * EXECUTING  the release runs calls
  * WAITING    the release needs a migration, and waits for the leadership or for another member
  * MIGRATING  this replica is running an attempt
- * FAILED     the release's migration has failed, and will be tried again later
+ * FAILED     the release's migration has failed, and will be tried again later, or it hangs
  * OUTDATED   the data has a later version than the release
  * REFUSED    the release does not fit the data, and this process will not try again */
 #define ZN_STANDINGS(X)                                                                            \
@@ -71,7 +71,7 @@ struct zn_rollout_report {
     uint32_t migration; /* the number of the migration that is running, or that ran last */
     uint64_t rows_n;    /* the records that this migration, or this later phase, has handled */
 
-    uint64_t retry_us; /* while FAILED: about how long the back-off still lasts */
+    uint64_t retry_us; /* while FAILED: about how long the back-off still lasts, or 0 for a hang */
     /* Why the release does not execute, and what to do. It is "" if the release executes. */
     char why[ZN_ROLLOUT_TEXT_BYTES + 256];
 };
@@ -154,6 +154,7 @@ struct zn_rollout {
     } attempt;
     bool has_attempted;
     uint64_t job_term; /* the term of the attempt to which the job belongs; 0 once it is unwanted */
+    uint64_t cancelled_us;         /* when the job became unwanted */
     struct zn_migration migration; /* for ZN_JOB_MIGRATE */
 };
 

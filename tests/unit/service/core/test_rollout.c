@@ -703,6 +703,24 @@ CASE(an_attempt_fails_only_when_it_stops_making_progress)
     finish_job(BRAVO);
 }
 
+CASE(an_attempt_that_never_returns_stays_a_failure)
+{
+    struct member *bravo = begin_attempt((struct program){.version = 2});
+    assert_int_equal(take_job(BRAVO), ZN_JOB_MIGRATE);
+    elect(ALPHA);
+    settle();
+    assert_int_equal(turn(BRAVO)->standing, ZN_STANDING_WAITING);
+    pass(ZN_HOUR);
+    settle();
+    assert_int_equal(turn(BRAVO)->standing, ZN_STANDING_FAILED);
+    assert_true(turn(BRAVO)->retry_us == 0 && !turn(BRAVO)->is_fatal);
+    assert_says(BRAVO, "Restart the replica");
+    assert_int_equal(call("add"), 0);
+    finish_job(BRAVO);
+    settle();
+    assert_int_equal(bravo->rollout.report.standing, ZN_STANDING_EXECUTING);
+}
+
 CASE(a_backup_that_fails_fails_the_attempt)
 {
     struct member *bravo = begin_attempt((struct program){.version = 2});
