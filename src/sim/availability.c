@@ -27,7 +27,7 @@ static bool was_calm_before(uint64_t time_us)
 {
     uint64_t calm_us = sim_max(sim_world.faults_until_us, sim_world.disturbed_us);
     SIM_EACH_REPLICA (replica)
-        calm_us = sim_max(calm_us, replica->machine->faults.slow_disk_calls_until_us);
+        calm_us = sim_max(calm_us, replica->machine->faults.delays_until_us);
     return !sim_world.in_recipe && calm_us + CALM_US <= time_us;
 }
 

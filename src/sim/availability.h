@@ -5,7 +5,8 @@
  *
  *   - The cluster was calm for some seconds before the call began, and stayed calm until the call
  *     ended. Calm means that no fault is active, no recipe runs, and no process starts or stops.
- *     A disk call that a fault has delayed counts as that fault until the call returns.
+ *     A replica's disk call or packet that a fault has delayed counts as that fault until the call
+ *     returns or the packet arrives.
  *   - The caller's replica reported ready when the call began. For a client, all replicas did.
  *   - The load is moderate, and the timeout is long enough for the hardware of the plan. That is
  *     at least one second.

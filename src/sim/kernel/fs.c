@@ -74,8 +74,8 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
         typical_us += access == SYNCS ? sync_us : sync_us / SLOW_CALLS_PER_SYNC;
     }
     uint64_t latency_us = sim_latency_us(typical_us);
-    if (is_slow && machine->faults.slow_disk_calls_until_us < sim_now_us() + latency_us)
-        machine->faults.slow_disk_calls_until_us = sim_now_us() + latency_us;
+    if (is_slow && machine->faults.delays_until_us < sim_now_us() + latency_us)
+        machine->faults.delays_until_us = sim_now_us() + latency_us;
     sim_sleep(latency_us);
     sim_hang(SIM_FAULT_HUNG_DISK);
     if (access == ALLOCATES && sim_inject(SIM_FAULT_FULL_DISK, ENOSPC))

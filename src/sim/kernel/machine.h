@@ -56,9 +56,10 @@ struct sim_faults {
      * for the old amount. This is the time by which all such callbacks have ended. The checks of
      * deadlines allow for it. */
     uint64_t earlier_slow_callbacks_until_us;
-    /* The time by which all calls that SIM_FAULT_SLOW_DISK has delayed have returned. This time may
-     * be long after the end of the fault. */
-    uint64_t slow_disk_calls_until_us;
+    /* The time by which all calls that SIM_FAULT_SLOW_DISK has delayed have returned, and all
+     * packets that SIM_FAULT_DELAY has delayed have arrived. This time may be long after the end of
+     * the fault. */
+    uint64_t delays_until_us;
     /* For each other machine, by its number: the time until which packets to that machine are
      * lost. */
     uint64_t partitioned_until_us[SIM_MACHINES_MAX];

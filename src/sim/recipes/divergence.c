@@ -165,8 +165,12 @@ void sim_recipe_outvote(struct sim_host *host)
     struct sim_host *opponent = sim_one_in(2) && may_dispute ? sim_other_log_member(host) : NULL;
     sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_wait_for_calm();
+    /* A part of a staged transaction cannot be spoiled. If all members refused that part, no member
+     * could execute the next transaction. */
+    bool may_refuse =
+        sim_world.plan->staged_bytes == 0 || opponent || host->listing.role == ZMQNET_ROLE_MEMBER;
     SIM_EACH_REPLICA (other)
-        if (other != host && other != opponent && sim_host_is_log_member(other))
+        if (other != host && other != opponent && sim_host_is_log_member(other) && may_refuse)
             other->refuses_until_us = SIM_NEVER;
     sim_world.may_differ = true;
     host->logs[0].spoils_next = true;

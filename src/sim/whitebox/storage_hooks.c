@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/le64.h"
 #include "base/units.h"
 #include "disk/driver/limits.h"
 #include "disk/files/header.h"
@@ -150,6 +151,20 @@ static void check_segments(struct place place, const struct zn_manifest *manifes
     }
 }
 
+/* A manifest shrinks when a log is removed. A failed update may have left bytes behind the present
+ * copies, which no later update writes again, and which nobody reads. */
+static void check_manifest_copies(struct place place)
+{
+    const struct sim_inode *file = sim_directory_find(place.directory, ZN_MANIFEST_NAME);
+    uint8_t length[8] = {0};
+    if (file)
+        (void)sim_file_read(file, length, sizeof length, ZN_STAMP_BYTES);
+    uint64_t bytes = zn_le64_get(length);
+    assert(!file || bytes > ZN_MIRROR_OVERHEAD_BYTES);
+    check_file(place, ZN_MANIFEST_NAME, 0, bytes);
+    check_file(place, ZN_MANIFEST_NAME, ZN_MANIFEST_SLOT_BYTES, ZN_MANIFEST_SLOT_BYTES + bytes);
+}
+
 SIM_WRAP(zn_manifest_write);
 int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
                              const struct zn_manifest_entries *entries, struct zn_fault *fault)
@@ -163,7 +178,7 @@ int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_
     int rc = __real_zn_manifest_write(dir, mirror, manifest, entries, fault);
     if (rc == 0) {
         place.when = "its update has succeeded";
-        check_file(place, ZN_MANIFEST_NAME, 0, WHOLE);
+        check_manifest_copies(place);
         wal->process = sim_this_process();
         wal->manifest = *manifest;
         sim_verdict_count(SIM_PROGRESS_MANIFESTS);
