@@ -495,7 +495,7 @@ static struct result refuse_at_gate(struct zn_core *core)
     else if (core->gate.version != 0 && core->gate.version != version)
         snprintf(text, sizeof text,
                  "the data has version %" PRIu32 ", but the leader runs a release for version "
-                 "%" PRIu32 ". Try again later",
+                 "%" PRIu32 ". If this lasts, the health report says why",
                  core->gate.version, version);
     zn_writer_reset(&core->reply);
     zn_writer_add(&core->reply, zn_slice_of(text));

@@ -318,10 +318,11 @@ static void judge_failure(struct zn_rollout *r, const struct zn_attempts *attemp
     report->retry_us = backoff_left_us(r, attempts);
     report->is_fatal = is_sole_voter(r) && attempts->error.n > 0;
     if (attempts->error.n > 0)
-        WRITE_TEXT(report->why, "%.*s. Nothing was changed%s", SHOWN(attempts->error),
-                   r->has_attempted
-                       ? ""
-                       : ". That attempt was made by another process with the same release");
+        WRITE_TEXT(report->why, "%s%.*s. Nothing was changed",
+                   r->has_attempted ? ""
+                                    : "this process has not tried to migrate yet, because an "
+                                      "earlier attempt of the same release ended with this error: ",
+                   SHOWN(attempts->error));
     else
         WRITE_TEXT(report->why,
                    "%" PRIu64 " attempts to migrate the data to version %" PRIu32 " were lost, "
@@ -363,7 +364,9 @@ static void judge_pending_migration(struct zn_rollout *r)
                                 "changed. Restart the replica to try again");
         return;
     }
-    if (is_backing_off && backoff_left_us(r, attempts) > 0) {
+    /* Only the leader ends a back-off, and the clock of a follower may be wrong. */
+    bool is_follower = facts->term == 0 && facts->voters_n > 1;
+    if (is_backing_off && (is_follower || backoff_left_us(r, attempts) > 0)) {
         judge_failure(r, attempts);
         return;
     }

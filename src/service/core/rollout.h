@@ -71,7 +71,7 @@ struct zn_rollout_report {
     uint32_t migration; /* the number of the migration that is running, or that ran last */
     uint64_t rows_n;    /* the records that this migration, or this later phase, has handled */
 
-    uint64_t retry_us; /* while FAILED: about how long the back-off still lasts, or 0 for a hang */
+    uint64_t retry_us; /* while FAILED: about how long the back-off lasts; 0 if that is unknown */
     /* Why the release does not execute, and what to do. It is "" if the release executes. */
     char why[ZN_ROLLOUT_TEXT_BYTES + 256];
 };

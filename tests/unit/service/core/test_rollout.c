@@ -618,6 +618,16 @@ CASE(a_backoff_ends_although_the_clocks_stand_still)
     assert_int_equal(number(), 2);
 }
 
+CASE(a_failure_is_reported_although_the_clock_of_its_replica_is_wrong)
+{
+    start(BRAVO, (struct program){.version = 2, .fault = FAILS});
+    settle();
+    assert_int_equal(w.leader, ALPHA);
+    w.clock_us += ZN_HOUR; /* only bravo takes a turn with this time */
+    assert_says(BRAVO, "migration 2 has failed: on purpose");
+    assert_stands(BRAVO, "failed");
+}
+
 CASE(an_operator_or_another_release_need_not_wait_for_the_backoff)
 {
     assert_int_not_equal(retry_migration(), 0);
