@@ -7,11 +7,14 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "disk/files/inspect.h"
+#include "disk/files/names.h"
 #include "log/apply/limits.h"
 #include "os/entropy.h"
+#include "os/fs.h"
 #include "raft/limits.h"
 #include "service/core/manifest.h"
-#include "zmqnet_service.h"
+#include "service/directory.h"
 
 struct loaded_backup {
     zmqnet_backup shown; /* must be the first member */
@@ -33,6 +36,18 @@ int zn_backup_begin(struct zn_snapshot_reader *reader, const char *path, struct 
     return rc;
 }
 
+/* `command` is NULL for the first entry of a term. */
+static int apply_entry(const struct zn_raft_command *command,
+                       int (*apply)(void *store, const struct zn_effects *effects), void *store)
+{
+    struct zn_effects effects;
+    if (!command || zn_raft_is_configuration(command))
+        return 0;
+    if (!zn_effects_decode(command->body, command->bytes, &effects))
+        return ZMQNET_EPROTO;
+    return effects.flags != ZN_EFFECTS_RETRY ? apply(store, &effects) : 0;
+}
+
 int zn_backup_apply_tail(const struct zn_snapshot_reader *reader,
                          int (*apply)(void *store, const struct zn_effects *effects), void *store)
 {
@@ -43,16 +58,10 @@ int zn_backup_apply_tail(const struct zn_snapshot_reader *reader,
     int rc = 0;
     while (rc == 0 && zn_reader_left(&in) > 0) {
         struct zn_entries entries = {0};
-        struct zn_effects effects;
         uint64_t index;
         rc = zn_snapshot_take_unapplied(&in, &index, &entries);
-        const struct zn_raft_command *command = rc == 0 ? entries.at[0].command : NULL;
-        if (command && !zn_raft_is_configuration(command)) {
-            if (!zn_effects_decode(command->body, command->bytes, &effects))
-                rc = ZMQNET_EPROTO;
-            else if (effects.flags != ZN_EFFECTS_RETRY)
-                rc = apply(store, &effects);
-        }
+        if (rc == 0)
+            rc = apply_entry(entries.at[0].command, apply, store);
         zn_entries_free(&entries);
     }
     return rc;
@@ -94,7 +103,66 @@ static int load(struct loaded_backup *backup, const char *path, struct zmqnet_di
     return 0;
 }
 
-int zmqnet_backup_open(zmqnet_backup **opened, const char *path, struct zmqnet_diag *diag)
+/* Applies the entries that follow the loaded snapshot. */
+static int replay(struct loaded_backup *backup, const struct zn_inspected_log *log)
+{
+    int rc = 0;
+    for (size_t i = 0; i < log->entries_n && rc == 0; i++) {
+        const struct zn_inspected_entry *entry = &log->entries[i];
+        if (entry->index <= backup->shown.index)
+            continue;
+        if (entry->index != ++backup->shown.index)
+            return ZMQNET_EPROTO;
+        rc = apply_entry(entry->command, apply_to_records, &backup->records);
+    }
+    return rc;
+}
+
+static int load_inspected(struct loaded_backup *backup, const struct zn_inspected_log *log,
+                          const char *dir, struct zmqnet_diag *diag)
+{
+    char path[PATH_MAX];
+    int rc = 0;
+    backup->program = zn_raft_configuration_program(log->members);
+    if (log->snapshot.index != 0) {
+        rc = zn_service_path(path, dir, zn_datafile_snapshot(log->snapshot.index).name, diag);
+        if (rc == 0)
+            rc = load(backup, path, diag);
+    }
+    if (rc != 0)
+        return rc;
+    rc = replay(backup, log);
+    if (rc == ZMQNET_ENOMEM)
+        return zn_error_set_for_path(diag, rc, dir, ": its records do not fit into memory");
+    if (rc != 0)
+        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
+                                     " does not have all records of a service. Name a backup");
+    return 0;
+}
+
+static int load_any(struct loaded_backup *backup, const char *path, struct zmqnet_diag *diag)
+{
+    int dir = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    if (dir < 0)
+        return load(backup, path, diag);
+    zn_fs_close(&dir);
+    struct zn_inspection found = {.wanted_first = 1, .wanted_last = UINT64_MAX};
+    struct zn_fault fault;
+    int rc = zn_inspect(&found, path, &fault);
+    if (rc != 0)
+        rc = zn_error_set_for_path(diag, ZMQNET_ECONFIG, path, " cannot be read: %s", fault.what);
+    else if (found.logs_n != 1 || !found.logs[0].is_whole || !found.logs[0].members)
+        rc = zn_error_set_for_path(diag, ZMQNET_ECONFIG, path,
+                                   " is damaged, or has no data yet. Start the installed release, "
+                                   "or name a backup");
+    else
+        rc = load_inspected(backup, &found.logs[0], path, diag);
+    zn_inspection_free(&found);
+    return rc;
+}
+
+static int open_with(int (*loader)(struct loaded_backup *, const char *, struct zmqnet_diag *),
+                     zmqnet_backup **opened, const char *path, struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
     if (!diag)
@@ -107,7 +175,7 @@ int zmqnet_backup_open(zmqnet_backup **opened, const char *path, struct zmqnet_d
     if (!backup)
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     zn_records_open(&backup->records, &backup->quota, ZN_STAGED_ENTRY_BYTES);
-    int rc = load(backup, path, diag);
+    int rc = loader(backup, path, diag);
     backup->shown.program = backup->program.name;
     backup->shown.version = backup->program.version;
     backup->shown.txn = &backup->records.view;
@@ -117,6 +185,16 @@ int zmqnet_backup_open(zmqnet_backup **opened, const char *path, struct zmqnet_d
     if (rc != 0)
         zmqnet_backup_close(opened);
     return rc;
+}
+
+int zmqnet_backup_open(zmqnet_backup **backup, const char *path, struct zmqnet_diag *diag)
+{
+    return open_with(load, backup, path, diag);
+}
+
+int zn_backup_open_any(zmqnet_backup **backup, const char *path, struct zmqnet_diag *diag)
+{
+    return open_with(load_any, backup, path, diag);
 }
 
 void zmqnet_backup_close(zmqnet_backup **shown)

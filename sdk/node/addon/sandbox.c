@@ -13,6 +13,7 @@
 #include "log/host/limits.h"
 #include "os/entropy.h"
 #include "os/memory.h"
+#include "service/backup.h"
 #include "service/core/sandbox.h"
 #include "structs.h"
 
@@ -70,7 +71,7 @@ napi_value addon_new_world(napi_env env, napi_callback_info info)
     const char *path = JS_TO_TEXT(env, arguments.at[1]);
     struct zmqnet_diag diag;
     zmqnet_backup *backup = NULL;
-    if (path && zmqnet_backup_open(&backup, path, &diag) != 0)
+    if (path && zn_backup_open_any(&backup, path, &diag) != 0)
         return js_check(env, diag.code, diag.text);
     struct world *world = calloc(1, sizeof *world);
     napi_value result = world ? js_object(env) : js_check(env, ZMQNET_ENOMEM, NULL);

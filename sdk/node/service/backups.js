@@ -13,6 +13,11 @@ import { World } from "./world.js";
 export function readBackup(path, name) {
     if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
         throw errorOf(STATUS.ECONFIG, `${path} is a directory. Name the backup file of ${name}`);
+    return readRecords(path, name);
+}
+
+/* `path` is a backup, or the subdirectory of a log whose replica is not running. */
+export function readRecords(path, name) {
     const world = new World(Date.now(), path);
     const { program, store } = world;
     if (program !== name)

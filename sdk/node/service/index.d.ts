@@ -894,8 +894,7 @@ export interface Rehearsal {
  * Tries an upgrade on a copy of the data in this process, and changes nothing. An installer should
  * call it before it replaces the installed release. The migrations block the event loop.
  *
- * @param source a backup, an export, or a data directory. Of a replica that is not running, the
- * last snapshot is read
+ * @param source a backup, an export, or the data directory of a running or stopped replica
  * @param options as for {@link open}. `unused` lists the tables that may keep their rows although
  * the definition lacks them, such as "Shop.coupons". Any other such table is a problem
  * @throws {MeshError} if the definition would be refused, or the source cannot be read

@@ -7,8 +7,9 @@ import { join } from "node:path";
 import { addon } from "../addon.cjs";
 import { SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
 import { MeshError, STATUS, errorOf } from "../errors.js";
+import { reword } from "../explain.js";
 import { Client } from "../nodes.js";
-import { readBackup } from "./backups.js";
+import { readBackup, readRecords } from "./backups.js";
 import { Catalog } from "./catalog.js";
 import { Definition } from "./definition.js";
 import { servicesIn } from "./election.js";
@@ -84,17 +85,6 @@ function isExport(path) {
     return start.toString() === "{";
 }
 
-function copyStopped(dataDir, program) {
-    const log = join(dataDir, "log", `raft-${program}`);
-    const snapshots = fs.readdirSync(log).filter((file) => /^snapshot-.*[0-9a-f]$/.test(file));
-    if (snapshots.length > 0) return readBackup(join(log, snapshots.sort().at(-1)), program);
-    throw errorOf(
-        STATUS.ECONFIG,
-        `the replica in ${dataDir} is not running, and has no snapshot. Start the installed ` +
-            "release, or name a backup",
-    );
-}
-
 async function copyDirectory(dataDir, program) {
     if (!servicesIn(dataDir).includes(program))
         throw errorOf(STATUS.ECONFIG, `${dataDir} is not a data directory of ${program}`);
@@ -103,11 +93,15 @@ async function copyDirectory(dataDir, program) {
         client = new Client(null, { dataDir, log: program });
     } catch (error) {
         if (error.status !== STATUS.ENEVERSENT) throw error;
-        return copyStopped(dataDir, program);
+        return readRecords(join(dataDir, "log", `raft-${program}`), program);
     }
     const directory = fs.mkdtempSync(join(tmpdir(), "zmqnet-"));
     try {
-        await client.backup(join(directory, "backup"));
+        await client.backup(join(directory, "backup")).catch((error) => {
+            const problem = `the replica in ${dataDir} cannot copy its data (${error.message})`;
+            reword(error, `${problem}. Stop that replica, or name a backup`);
+            throw error;
+        });
         return readBackup(join(directory, "backup"), program);
     } finally {
         fs.rmSync(directory, { recursive: true, force: true });

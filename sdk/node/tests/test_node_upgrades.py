@@ -87,6 +87,16 @@ def test_a_migration_of_a_large_table_fits_into_a_small_heap(one):
     assert new("s.last()") == {"customer": 996, "state": "paid", "cents": 1200}
 
 
+def test_a_rehearsal_sees_the_last_commands_of_a_replica_that_was_killed(one):
+    nodejs.Worker(one, "bank()", dataDir="data").opened().stop()
+    killed = nodejs.Worker(one, "bank()", dataDir="data").opened()
+    killed(BOB)
+    killed.proc.kill()
+    killed.proc.wait(30)
+    installer = nodejs.Worker(one, "orders()").opened()
+    assert "SyntaxError" in installer.attempt("zmqnet.rehearse(bank(2), 'data')")["error"]
+
+
 def test_a_replica_is_not_ready_until_its_migration_has_committed(one):
     web = Web(one)
     nodejs.member(one, "alpha", "bank()").opened().stop()

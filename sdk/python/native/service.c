@@ -5,6 +5,7 @@
 
 #include "log/host/limits.h"
 #include "os/memory.h"
+#include "service/backup.h"
 #include "service/settings.h"
 #include "zmqnet_service.h"
 
@@ -128,7 +129,7 @@ static PyObject *read_backup(PyObject *module, PyObject *args)
     int status;
     if (!PyArg_ParseTuple(args, "yO", &path, &function))
         return NULL;
-    PY_BLOCKING(status = zmqnet_backup_open(&backup, path, &diag));
+    PY_BLOCKING(status = zn_backup_open_any(&backup, path, &diag));
     if (status != 0)
         return fail(&diag);
     PyObject *txn = py_txn_begin(backup->txn);

@@ -241,9 +241,16 @@ def test_a_rehearsal_reads_a_running_or_a_stopped_replica():
     with Mesh(run=0) as mesh:
         add_accounts(old := Program(mesh, EUROS), "4")
         assert rehearse().out == "{2: 'convert'}\n"
-        assert old("shop.call(Shop.add, Row('n/a'))") == "2"
+        old.proc.kill()  # before its first snapshot
+        old.proc.wait(30)
+        assert rehearse().out == "{2: 'convert'}\n"
+        assert (old := Program(mesh, EUROS))("shop.call(Shop.add, Row('n/a'))") == "2"
         old.end()
         assert re.search(f"the deploy would fail.*{FAILURE}", rehearse().err)
+        assert (old := Program(mesh, EUROS))("shop.call(Shop.delete, 1)") == "None"
+        old.proc.kill()  # so the snapshot still has the row
+        old.proc.wait(30)
+        assert rehearse().out == "{2: 'convert'}\n"
 
 
 def test_a_backup_of_0_4_0_is_migrated_when_it_is_restored_or_opened():

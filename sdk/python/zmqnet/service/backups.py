@@ -61,6 +61,11 @@ def open_backup(service: type[S], path: Path, *, program: str | None = None) -> 
 def read_backup(path: Path, name: str) -> lib.World:
     if os.path.isdir(path):
         raise Error(f"{path} is a directory. Name the backup file of {name}", lib.ECONFIG)
+    return read_records(path, name)
+
+
+def read_records(path: Path, name: str) -> lib.World:
+    """`path` is a backup, or the subdirectory of a log whose replica is not running."""
     worlds: list[lib.World] = []
     status, text, program = lib.read_backup(
         os.fsencode(path), lambda records: worlds.append(lib.World(now_us(), records))
@@ -116,21 +121,20 @@ def read_export(header: Json, lines: typing.Iterator[bytes]) -> lib.World:
 
 
 def read_directory(directory: pathlib.Path, name: str) -> lib.World:
-    """Takes a backup from the running replica. Of a stopped one, it reads the last snapshot."""
+    """Takes a backup from the running replica. Of a stopped one, it reads the files."""
     if not (log := directory / "log" / f"raft-{name}").is_dir():
         raise Error(f"{directory} is not a data directory of {name}", lib.ECONFIG)
     try:
         client = Client(log=name, data_dir=directory)
     except NeverSent:
-        if snapshots := sorted(log.glob("snapshot-*[0-9a-f]")):
-            return read_backup(snapshots[-1], name)
-        raise Error(
-            f"the replica in {directory} is not running, and has no snapshot. Start the installed "
-            "release, or name a backup",
-            lib.ECONFIG,
-        ) from None
+        return read_records(log, name)
     with client, tempfile.TemporaryDirectory() as scratch:
-        client.backup(path := os.path.join(scratch, "backup"))
+        try:
+            client.backup(path := os.path.join(scratch, "backup"))
+        except Error as error:
+            remedy = "Stop that replica, or name a backup"
+            error.args = (f"the replica in {directory} cannot copy its data ({error}). {remedy}",)
+            raise
         return read_backup(path, name)
 
 
