@@ -2,6 +2,7 @@
 /* service(): checks what a program defines, before anything runs. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { types } from "node:util";
 import {
     PERIODIC_RULES,
@@ -254,12 +255,25 @@ function constantLayoutOf(state, storedAs) {
     return first;
 }
 
-/* The text of the module that has called service(). Only the stack names that module, and without
- * its text, a release that changes only a helper function would look like the previous one. */
+const RELATIVE_IMPORT = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
+
+function importedSource(file, specifier) {
+    try {
+        return readFileSync(createRequire(file).resolve(specifier), "utf8");
+    } catch {
+        return ""; // the match was a comment, or only a loader can resolve it
+    }
+}
+
+/* The text of the module that has called service(), and of the files that it imports by a relative
+ * path. Only the stack names that module. Without these texts, a release that changes only a helper
+ * function would look like the previous one. */
 function sourceOfCaller() {
     try {
         const [file] = callingFiles(service);
-        return readFileSync(file.startsWith("file:") ? new URL(file) : file);
+        const text = readFileSync(file.startsWith("file:") ? new URL(file) : file, "utf8");
+        const imports = Array.from(text.matchAll(RELATIVE_IMPORT), (match) => match[1]);
+        return [text, ...imports.map((specifier) => importedSource(file, specifier))].join();
     } catch {
         return ""; // it has no file, as in `node --eval`
     }

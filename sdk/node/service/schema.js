@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The stored schema, and whether a definition fits it. The service core stores the schema. */
-import { STATUS, errorOf } from "../errors.js";
+import { STATUS, errorOf, printError } from "../errors.js";
 import { checkConstants, checkKeys } from "./foreign.js";
 import { FIELD, SCHEMA, bytesOf, rangeOf, splitRow, tablePrefix } from "./layout.js";
 import { canonicalJson, isPlainObject, stepOf } from "./values.js";
@@ -123,6 +123,19 @@ export function checkDefaults(store, storedFields, { name, described }) {
     return changes;
 }
 
+/* A release that adds a table, and lacks a table with rows, has probably renamed that table. */
+function warnOfRenames(store, stored, { name, described }) {
+    const tablesOnlyIn = (one, other) =>
+        Object.keys(one).filter((table) => isTable(one[table]) && !own(other, table));
+    const hasRows = (table) => store.count(...rangeOf(tablePrefix(table))) > 0;
+    for (const added of tablesOnlyIn(described, stored))
+        for (const old of tablesOnlyIn(stored, described).filter(hasRows))
+            printError(
+                `${name}.${added} is new, so it starts without data, and the data of ${old} is no ` +
+                    "longer used. If this is a rename, use `storedAs`",
+            );
+}
+
 /* The schema with which the definition can run on data of its own version. Throws otherwise. */
 export function compare(definition, store) {
     const { version, described } = definition;
@@ -141,5 +154,6 @@ export function compare(definition, store) {
         const { default: value, optional } = described[change.name];
         Object.assign(fields[change.name], { default: value, optional });
     }
+    warnOfRenames(store, schema.fields, definition);
     return textOfSchema({ ...schema, version, fields });
 }

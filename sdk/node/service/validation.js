@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Checks all stored data against a definition, after its migrations or for a tool. */
+import { printError } from "../errors.js";
 import { Catalog } from "./catalog.js";
 import { storedArguments } from "./deferred.js";
 import { checkConstants } from "./foreign.js";
@@ -125,8 +126,13 @@ export function validate(definition, attempt) {
 
     // Data that the definition lacks stays in exports, and its name cannot get another meaning.
     for (const name of fieldNames) if (!own(fields, name)) fields[name] = attempt.describe(name);
-    for (const name of tableNames)
-        if (!own(fields, name)) fields[name] = attempt.describe(name, true);
+    for (const name of tableNames.filter((name) => !own(fields, name))) {
+        printError(
+            `after the migration, the table ${name} has rows, but ${definition.name} does not have ` +
+                "that table. If that is not intended, check the names of the tables in the migration",
+        );
+        fields[name] = attempt.describe(name, true);
+    }
     checkConstants(fields);
     // An unfinished import cannot continue, because the rest of its file has the old version.
     const unfinished = readSchema(store)?.import;

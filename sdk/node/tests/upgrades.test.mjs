@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { beforeEach, test } from "node:test";
+import { pathToFileURL } from "node:url";
 import { context, enqueue, index, open, openBackup, rehearse, setTimer, table } from "zmqnet";
 import { checkUpgrades, sandbox } from "zmqnet/testing";
 import { enterScratchDirectory } from "./support/scratch.mjs";
@@ -409,6 +410,28 @@ test("a table that the release lacks is a problem unless it is listed as unused"
     }
 });
 
+test("a release that hides the rows of a table is warned", (t) => {
+    const printed = t.mock.method(console, "error", () => {});
+    filled(tiered("t"), {}).upgrade(tiered("u"));
+    assert.match(printed.mock.calls.at(-1).arguments[0], /S.u is new.*the data of t/);
+    filled(tiered("t"), {}).upgrade(tiered("u", undefined, { 2() {} }));
+    assert.match(printed.mock.calls.at(-1).arguments[0], /the table t has rows/);
+});
+
+test("a release differs from another one if only an imported file has changed", async () => {
+    const source = `import "./helper.mjs";
+        import { service } from ${JSON.stringify(import.meta.resolve("zmqnet"))};
+        export default service({ name: "S", state: () => ({ n: 0 }) });`;
+    fs.writeFileSync("app.mjs", source);
+    const hashes = [];
+    for (const helper of ["// wrong", "// wrong", "// corrected"]) {
+        fs.writeFileSync("helper.mjs", helper);
+        const app = await import(`${pathToFileURL("app.mjs")}?${hashes.length}`);
+        hashes.push(app.default.code.hash);
+    }
+    assert.ok(hashes[0] === hashes[1] && hashes[1] !== hashes[2]);
+});
+
 test("a rehearsal and an opened backup migrate a copy", async () => {
     const s = await open(shop(), { timeout: 60000 });
     await s.add(oneTea);
@@ -431,6 +454,6 @@ test("a rehearsal and an opened backup migrate a copy", async () => {
     assert.deepEqual(openBackup(shop(2), "last.backup").news(), [0, 1]);
     assert.equal(await s.left(tea), 1);
     await s.close();
-    await assert.rejects(rehearse(broken, "shop.data"), { name: "Failed" }); // from its snapshot
+    await assert.rejects(rehearse(broken, "shop.data"), { name: "Failed" }); // from its files
     await assert.rejects(rehearse(shop(2), "."), /not a data directory of Shop/);
 });

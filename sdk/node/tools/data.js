@@ -102,7 +102,8 @@ async function sendLines(lines, target) {
 
 /* ---- rehearse ---- */
 
-const inMiB = (bytes) => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+const sizeText = (bytes) =>
+    bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 
 export async function rehearse(target, { source, unused }) {
     const { definition, definitions, recordsBytesMax } = target;
@@ -117,8 +118,10 @@ export async function rehearse(target, { source, unused }) {
     for (let number = result.fromVersion + 1; number <= result.toVersion; number++)
         await print(`migration ${number} has succeeded`);
     await print(`pause: ${(result.pause / 1000).toFixed(1)} s`);
-    await print(`peak memory: ${inMiB(result.peakMemoryBytes)}`);
-    await print(`final size: ${inMiB(result.finalBytes)} of at most ${inMiB(result.limitBytes)}`);
+    await print(`peak memory: ${sizeText(result.peakMemoryBytes)}`);
+    await print(
+        `final size: ${sizeText(result.finalBytes)} of at most ${sizeText(result.limitBytes)}`,
+    );
     for (const problem of result.problems) await print(problem);
     if (!result.fits)
         throw new MeshError("the data would exceed its size limit. Raise `recordsBytesMax`");

@@ -362,11 +362,12 @@ def test_check_upgrades_migrates_old_rows_that_have_passed_through_a_later_relea
 
 
 @pytest.mark.parametrize("more", ["", migration("data.rename_table('typo', 'u')")])
-def test_a_rehearsal_reports_a_table_that_the_release_lacks(tmp_path, more):
+def test_a_rehearsal_reports_a_table_that_the_release_lacks(tmp_path, more, caplog):
     priced("n: int = 0").save(path := tmp_path / "1.json")
     cls = row_release(PLAIN, "n: int = 0" + more, "u: Table[int, R] = zmqnet.table()")
     result = zmqnet.rehearse(cls, path)
     assert "S.t is stored" in result.problems[0] and "can read all" not in str(result)
+    assert ("the table t has rows" in caplog.text) == (result.to_version == 2)
     assert not zmqnet.rehearse(cls, path, unused=["S.t"]).problems
 
 

@@ -18,7 +18,7 @@ static void report_migration(struct zn_findings *f, const char *name,
                              const struct zmqnet_raft_status *own)
 {
     ZN_FOUND(f, MIGRATING, name, false,
-             "Writes are paused while %s upgrades the data (step %" PRIu32 ", %" PRIu64
+             "Writes are paused while %s upgrades the data (migration %" PRIu32 ", %" PRIu64
              " record%s so far).",
              name, own->migration, own->migration_rows, own->migration_rows == 1 ? "" : "s");
     ZN_ADVISE(f,

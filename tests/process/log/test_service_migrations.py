@@ -92,7 +92,7 @@ def test_a_running_migration_shows_its_progress():
         wait_until(lambda: purse.status("bravo")["migration_rows"] >= 500, 30, "rows are counted")
         status = purse.status("bravo")
         assert (status["migration"], status["migration_phase"]) == (3, "migrating")
-        assert "step 3" in problem["text"]
+        assert "migration 3" in problem["text"]
         assert f"{status['migration_rows']} records" in purse.health()["summary"]
         purse.wait_codes(("migrating", "bravo"))
         assert "not ready, release: migrating" in purse.zmqnet("status").out
@@ -201,7 +201,7 @@ def test_the_old_release_takes_over_after_a_failure():
         assert purse.probes("alpha") == [200, 503]
         assert purse.status("alpha")["migration_retry_us"] > 0
         waited = purse.zmqnet("wait", "--log", "-t", "3s")
-        assert waited.code != 0 and REASON in waited.err
+        assert waited.code != 0 and REASON in waited.err and "--timeout" not in waited.err
 
         assert REASON in purse.deploy(1, "bravo").err  # a deploy that goes back may begin anywhere
         purse.deploy(2, "charlie", release="corrected")

@@ -111,6 +111,12 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
     for name in sorted(values.keys() - fields.keys()):
         fields[name] = describe_remains(chain.fields.get(name), {type(from_text(values[name]))})
     for name in sorted(tables.keys() - fields.keys()):
+        logger.warning(
+            "after the migration, the table %s has rows, but %s does not have that table. If that "
+            "is not intended, check the names of the tables in the migration",
+            name,
+            definition.name,
+        )
         is_written = name in chain.written_tables
         fields[name] = (
             describe_table(tables[name]["type"][0]["key"]) if is_written else tables[name]

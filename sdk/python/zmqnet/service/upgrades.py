@@ -63,7 +63,8 @@ class Rehearsal:
 
 
 def size_text(size_bytes: int) -> str:
-    return f"{size_bytes / (1 << 20):,.1f} MiB"
+    unit, shift = ("KiB", 10) if size_bytes < 1 << 20 else ("MiB", 20)
+    return f"{size_bytes / (1 << shift):,.1f} {unit}"
 
 
 def rehearse(
@@ -82,9 +83,7 @@ def rehearse(
     A failed migration is an outage unless the old release is still running, so an installer should
     call this before it replaces that release. Nothing is changed, and no timer or task runs.
 
-    source             A backup, an export, or the data directory of a replica. If that replica has
-                       crashed and is not running, the copy lacks the commands since its last
-                       snapshot.
+    source             A backup, an export, or the data directory of a running or stopped replica.
     program            The name of the service, if that is not the name of the class.
     records_bytes_max  The size limit, as for open().
     unused             The tables that may keep their rows although the class lacks them, such as
@@ -166,8 +165,8 @@ def problems_in(store: Store, cls: type) -> tuple[list[str], list[str]]:
 
 def unknown_problems(paths: list[str], unused: typing.Collection[str]) -> list[str]:
     return [
-        f"{path} is stored, but the class does not have it. Rename or delete it in a migration, or "
-        "list it in `unused`"
+        f"{path} is stored, but the class does not have it. If it was renamed, use "
+        "zmqnet.StoredAs. Otherwise delete it in a migration, or list it in `unused`"
         for path in paths
         if path not in set(unused)
     ]

@@ -70,6 +70,17 @@ static size_t report_quorums(struct waiting *w, bool rest)
     return have;
 }
 
+static bool has_failed_release(const struct zn_survey *survey)
+{
+    struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_survey_logs(survey, reports);
+    for (size_t i = 0; i < n; i++)
+        ZN_SURVEY_EACH (&reports[i], name, own)
+            if (zn_survey_stands(own, "failed") || zn_survey_stands(own, "refused"))
+                return true;
+    return false;
+}
+
 static void give_up(struct waiting *w)
 {
     const struct zn_options *o = w->views->o;
@@ -81,6 +92,10 @@ static void give_up(struct waiting *w)
     enum zn_problem_kind kind = best * 2 > w->of ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_NO_QUORUM;
     const char *hint = "if the replicas only need more time, increase --timeout. To find the "
                        "cause, run: zmqnet status";
+    if (w->log[0] != '\0' && has_failed_release(&w->views->survey))
+        zn_command_fail(o, kind, "a release has failed. For the remedy, run: zmqnet status",
+                        "after %s, the deploy must not continue: %s", ZN_DURATION(o->timeout_us),
+                        w->log);
     if (w->log[0] != '\0')
         zn_command_fail(o, kind, hint,
                         "after %s, the replicated log is not ready, or its members do not match "
@@ -137,7 +152,11 @@ static void warn_of_releases(const struct zn_survey *survey)
     size_t n = zn_survey_logs(survey, reports);
     for (size_t i = 0; i < n; i++)
         ZN_SURVEY_EACH (&reports[i], name, own)
-            if (!zn_survey_may_execute(own))
+            if (zn_survey_stands(own, "outdated"))
+                zn_output_warn("warning: %s has not been upgraded yet, so it cannot take over the "
+                               "writes of %s",
+                               name, own->program);
+            else if (!zn_survey_may_execute(own))
                 zn_output_warn("warning: the release of %s at %s does not execute: %s",
                                own->program, name, own->standing_reason);
 }

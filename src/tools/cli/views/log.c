@@ -122,6 +122,8 @@ static void put_records(const struct zn_survey_log *r, struct zn_text *out)
     zn_text_printf(out, "  records at %s: %" PRIu64 ", which take %.1f %s, or %d%% of the limit\n",
                    name, fullest->records, (double)fullest->records_bytes / (1u << shift),
                    shift == 10 ? "KiB" : "MiB", (int)zn_records_percent(fullest));
+    if (r->log->data_version > 1)
+        zn_text_printf(out, "  the data has version %" PRIu32 "\n", r->log->data_version);
 }
 
 static void put_backups(const struct zn_survey_log *r, struct zn_text *out)

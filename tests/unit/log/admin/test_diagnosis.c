@@ -260,7 +260,7 @@ TEST(a_long_migration_shows_its_progress_and_needs_no_person)
     c.logs[ALPHA][0].migration_rows = 1234;
     assert_string_equal(diagnose(NULL), "migrating");
     assert_int_equal(c.health->verdict, ZMQNET_VERDICT_UNAVAILABLE);
-    assert_non_null(strstr(c.health->summary, "step 7, 1234 records"));
+    assert_non_null(strstr(c.health->summary, "migration 7, 1234 records"));
     assert_false(is_deploy_step_complete());
     set_standings("migrating", "waiting", "waiting");
     assert_string_equal(diagnose(NULL), "migrating starting starting");
