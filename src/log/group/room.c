@@ -12,6 +12,7 @@
 #define UNCOMMITTED_DIVISOR 4 /* rule 3 */
 #define NOTABLE_DIVISOR 8     /* a change by this fraction is reported at once */
 #define REPEAT_US ZN_SECOND
+#define STALLED_US ZN_RAFT_ELECTION_US
 #define OUTDATED_US (2 * REPEAT_US)
 #define PRESUMED_BYTES_MAX (2 * (uint64_t)ZN_RAFT_ENTRY_BYTES_MAX) /* rule 4 */
 
@@ -149,15 +150,20 @@ bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command
     return !group->room.is_waiting;
 }
 
-/* A replica that is merely left behind has only entries that are committed without it. */
+/* A replica that is merely left behind has only entries that are committed without it. Under load,
+ * its last entries are always uncommitted for a moment, so only a stalled commit index counts. */
 void zn_room_tick(struct zn_group *group)
 {
-    if (zn_logstore_error(group->store, group->actor.now_us) != ENOSPC)
-        return;
+    struct zn_room *room = &group->room;
+    uint64_t now_us = group->actor.now_us;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     bool has_uncommitted =
         raft.catch_up_index <= raft.last_index && raft.commit_index < raft.last_index;
-    if (raft.leader_id == 0 || has_uncommitted)
+    if (!has_uncommitted || raft.commit_index != room->commit_index)
+        room->committed_us = now_us;
+    room->commit_index = raft.commit_index;
+    bool is_needed = raft.leader_id == 0 || now_us >= room->committed_us + STALLED_US;
+    if (is_needed && zn_logstore_error(group->store, now_us) == ENOSPC)
         zn_logstore_spend_reserve(group->store);
 }
 
