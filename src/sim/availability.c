@@ -50,11 +50,15 @@ bool sim_availability_is_calm_since(uint64_t time_us)
     return was_calm_before(time_us) && is_load_moderate();
 }
 
-bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
+bool sim_availability_suffices(uint32_t timeout_ms)
 {
     const struct sim_plan *plan = sim_world.plan;
-    uint64_t needed_ms = ELECTION_MS + DELAYS_MAX * (plan->sync_us + plan->latency_us) / ZN_MS;
-    return was_calm_before(begun_us) && is_load_moderate() && timeout_ms >= needed_ms;
+    return timeout_ms >= ELECTION_MS + DELAYS_MAX * (plan->sync_us + plan->latency_us) / ZN_MS;
+}
+
+bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
+{
+    return was_calm_before(begun_us) && is_load_moderate() && sim_availability_suffices(timeout_ms);
 }
 
 void sim_availability_await_calm(void)

@@ -30,6 +30,8 @@ bool sim_availability_is_ready(const struct sim_host_log *at);
 void sim_availability_set_load(enum sim_load load);
 /* Returns whether the cluster has been calm since before this time, under a moderate load. */
 bool sim_availability_is_calm_since(uint64_t time_us);
+/* Returns whether a timeout is long enough for the hardware of the plan. */
+bool sim_availability_suffices(uint32_t timeout_ms);
 /* Returns whether the cluster was calm for the whole call, the load was moderate, and the timeout
  * was long enough. Call this when the call ends. */
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);

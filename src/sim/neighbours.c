@@ -250,6 +250,10 @@ void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries)
         flood_call(flood.client, has_queries, ZMQNET_TIMEOUT_MAX_MS);
     sim_sleep(ZN_SECOND);
     sim_workload_probe();
+    /* Under a light load, a host could otherwise pause until half of the flood has run. */
+    SIM_EACH_HOST (host)
+        if (sim_process_runs(host->now.process))
+            sim_wake(host->now.process, host);
     SIM_EACH_HOST (host) {
         struct sim_wait wait = sim_wait_for(host);
         const char *kind;

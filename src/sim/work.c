@@ -322,6 +322,7 @@ static int fire(struct sim_host_log *log, const struct zmqnet_request *request, 
                  timer.number, due_us - request->time_us);
     if (phase == AS_PLANNED && is_quiet() && deaths_n < sim_world.plan->deadly_timers) {
         deaths_n++;
+        sim_memory_set_scarce(false); /* which would otherwise strike another process */
         sim_aim_kill(log->host);
         sim_sleep(1);
     }

@@ -325,7 +325,8 @@ static void appended(const zmqnet_result *result, void *arg)
     if (take_refusal(call, result))
         return;
     call_end(call, status, result->cause);
-    failed_appends_n[call->at->number] += status != 0 && !is_at_outsider(call);
+    failed_appends_n[call->at->number] +=
+        status != 0 && !is_at_outsider(call) && sim_availability_suffices(call->timeout_ms);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
         if (result->index != call->body->entry_index)

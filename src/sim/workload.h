@@ -23,7 +23,8 @@ void sim_workload_await_probes(void);
  * the last fault. */
 void sim_workload_burst_when_calm(void);
 
-/* Returns how many appends to this log have failed so far, at all hosts. */
+/* Returns how many appends to this log have failed so far, at all hosts. Appends whose timeout is
+ * too short for the hardware do not count. */
 uint64_t sim_workload_failed_appends(unsigned log);
 
 /* Checks that no open call of the process is overdue. This is needed because the process may be
