@@ -18,10 +18,8 @@ struct pair {
     const struct zn_kv *from, *to;
 };
 
-static struct pair next_pair(const struct zn_tree_diff *diff, bool has_cursor)
+static struct pair next_pair(const struct zn_tree_diff *diff, struct zn_bound after)
 {
-    const struct zn_bound after = {diff->cursor.data, diff->cursor.n,
-                                   has_cursor ? ZN_AFTER_KEY : ZN_BEFORE_KEY};
     struct pair pair = {zn_tree_first_after(&diff->from, after),
                         zn_tree_first_after(&diff->to, after)};
     if (!pair.from || !pair.to || pair.from == pair.to)
@@ -31,6 +29,11 @@ static struct pair next_pair(const struct zn_tree_diff *diff, bool has_cursor)
     return (struct pair){order <= 0 ? pair.from : NULL, order >= 0 ? pair.to : NULL};
 }
 
+static bool differs(struct pair pair)
+{
+    return !pair.from || !pair.to || !is_same(pair.from, pair.to);
+}
+
 static struct zn_write write_of(struct pair pair)
 {
     if (!pair.to)
@@ -38,6 +41,18 @@ static struct zn_write write_of(struct pair pair)
             .key = pair.from->data, .key_bytes = pair.from->key_bytes, .is_delete = true};
     return (struct zn_write){pair.to->data, zn_kv_value(pair.to), pair.to->value_bytes,
                              pair.to->key_bytes, .is_delete = false};
+}
+
+uint64_t zn_tree_diff_bytes(const struct zn_tree_diff *diff)
+{
+    uint64_t bytes = 0;
+    struct pair pair = next_pair(diff, (struct zn_bound){NULL, 0, ZN_BEFORE_KEY});
+    while (pair.from || pair.to) {
+        const struct zn_write write = write_of(pair);
+        bytes += differs(pair) ? zn_write_bytes(&write) : 0;
+        pair = next_pair(diff, (struct zn_bound){write.key, write.key_bytes, ZN_AFTER_KEY});
+    }
+    return bytes;
 }
 
 static bool move_cursor(struct zn_tree_diff *diff, const struct zn_write *write)
@@ -71,17 +86,19 @@ bool zn_tree_diff_take_entry(struct zn_tree_diff *diff, size_t bytes_max, struct
     *entry = (struct zn_effects){.flags = diff->has_begun ? 0 : ZN_EFFECTS_FIRST};
     diff->writes.n = 0;
     for (unsigned compared_n = 0; compared_n < COMPARISONS_MAX; compared_n++) {
-        const struct pair pair = next_pair(diff, diff->has_begun);
+        const struct zn_bound after = {diff->cursor.data, diff->cursor.n,
+                                       diff->has_begun ? ZN_AFTER_KEY : ZN_BEFORE_KEY};
+        const struct pair pair = next_pair(diff, after);
         if (!pair.from && !pair.to) {
             entry->flags |= diff->writes.n == 0 ? ZN_EFFECTS_LAST : 0;
             break;
         }
         const struct zn_write write = write_of(pair);
-        bool differs = !pair.from || !pair.to || !is_same(pair.from, pair.to);
-        if (differs && diff->writes.n > 0 && diff->writes.n + zn_write_bytes(&write) > bytes_max)
+        bool is_needed = differs(pair);
+        if (is_needed && diff->writes.n > 0 && diff->writes.n + zn_write_bytes(&write) > bytes_max)
             break;
         diff->has_begun = true;
-        if (!move_cursor(diff, &write) || (differs && !add_write(diff, &write)))
+        if (!move_cursor(diff, &write) || (is_needed && !add_write(diff, &write)))
             return false;
     }
     if (diff->writes.n > 0)

@@ -26,11 +26,12 @@
 #define BACKUPS_DIRECTORY "upgrades" /* beside the log's data directory */
 #define BACKUPS_KEPT 2
 
-/* The services of a node that migrate together. Only the loop uses the stages. */
+/* The services of a node that migrate together. Only the loop uses the arrays. */
 struct cohort {
     atomic_uint refs;
     uint32_t n;
     enum zn_stage stages[ZN_RAFT_LOGS_MAX];
+    bool has_failed[ZN_RAFT_LOGS_MAX];
 };
 
 /* What a job needs. It belongs to the job while that runs. */
@@ -246,7 +247,9 @@ static struct zn_rollout_facts gather_facts(const struct zn_rollout_driver *driv
                                               driver->applied_index >= log->applied_index),
         .is_stopping = log->is_stopping || is_closing,
         .is_full_member = self->member.role == ZMQNET_ROLE_MEMBER,
+        .is_leaving = self->wanted != ZMQNET_ROLE_MEMBER,
         .does_leader_execute = log->does_leader_execute,
+        .room_bytes = log->room_bytes,
         .voters_n = (uint32_t)zn_roster_voters_n(roster),
         .is_member = is_member,
         .arg = roster,
@@ -258,9 +261,13 @@ static struct zn_rollout_facts gather_facts(const struct zn_rollout_driver *driv
         facts.name_rank += role != ZMQNET_ROLE_NONE && strcmp(other->name, self->name) < 0;
         facts.down_voters_n += zn_raft_is_voter(role) && other != self && !other->is_up;
     }
-    for (uint32_t i = 0; i < driver->cohort->n; i++)
-        if (i != driver->position && driver->cohort->stages[i] < facts.siblings)
+    for (uint32_t i = 0; i < driver->cohort->n; i++) {
+        if (i == driver->position)
+            continue;
+        if (driver->cohort->stages[i] < facts.siblings)
             facts.siblings = driver->cohort->stages[i];
+        facts.has_failed_sibling |= driver->cohort->has_failed[i];
+    }
     return facts;
 }
 
@@ -301,7 +308,8 @@ static void prepare_job(struct zn_rollout_driver *driver, const struct zn_extens
         job->backup =
             (struct zn_backup_facts){.log_id = log->log_id,
                                      .applied_index = log->applied_index,
-                                     .needed_bytes = zn_log_needed_bytes(driver->options.raft)};
+                                     .needed_bytes = zn_log_needed_bytes(driver->options.raft) +
+                                                     zn_rollout_needed_bytes(rollout)};
         driver->job_state = JOB_READY;
     } else if (job->kind != ZN_JOB_NONE) {
         rollout->migration.time_us = log->time_us;
@@ -357,6 +365,8 @@ static void take_turn(struct zn_rollout_driver *driver, const struct zn_extensio
     const struct zn_rollout_facts facts = gather_facts(driver, log, is_closing);
     zn_rollout_turn(rollout, &facts);
     driver->cohort->stages[driver->position] = rollout->stage;
+    driver->cohort->has_failed[driver->position] = rollout->report.standing == ZN_STANDING_FAILED ||
+                                                   rollout->report.standing == ZN_STANDING_REFUSED;
     driver->has_news = false;
     driver->next_turn_us = log->now_us + TURN_US;
     driver->was_closing = is_closing;

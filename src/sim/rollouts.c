@@ -388,9 +388,11 @@ static void check_announcements(const struct sim_host_log *log, zmqnet_txn *txn,
         if (number == NO_RELEASE)
             continue;
         const struct sim_release *release = sim_release_of(number);
-        if (release->is_incompatible || release->version != manifest->version)
+        if (release->is_incompatible || release->version > manifest->version)
             SIM_FAIL(UPGRADE, log->host, "log %u: has accepted release %u, which does not fit",
                      log->number, number);
+        if (release->version < manifest->version) /* it was accepted before the migration */
+            continue;
         needed |= release->indexes;
         accepted_fields[log->number] |= release->fields;
     }

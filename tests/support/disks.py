@@ -8,12 +8,12 @@ import subprocess
 
 
 @contextlib.contextmanager
-def file_system(folder, name="disk"):
+def file_system(folder, name="disk", mib=16):
     """A directory with a file system of its own."""
     image, disk = folder / f"image-{name}", folder / name
     disk.mkdir()
     image.touch()
-    os.truncate(image, 16 << 20)
+    os.truncate(image, mib << 20)
     subprocess.run(["mkfs.ext4", "-q", image], check=True)
     subprocess.run(["mount", "-o", "loop", image, disk], check=True)
     try:
@@ -46,10 +46,10 @@ def full(disk):
 
 
 @contextlib.contextmanager
-def nearly_full(disk):
-    """Leaves 1 MiB, which is less than a replica reserves, but enough for its small writes."""
+def nearly_full(disk, free_mib=1):
+    """1 MiB is less than a replica reserves, but enough for its small writes."""
     with open(disk / "filler", "wb") as filler:
-        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (1 << 20))
+        os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (free_mib << 20))
     yield
     (disk / "filler").unlink()
 

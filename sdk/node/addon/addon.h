@@ -56,9 +56,10 @@
     X(begin_stop, beginStop)                                                                       \
     X(has_stopped, hasStopped)                                                                     \
     /* sandbox.c */                                                                                \
-    X(new_world, newWorld)     /* timeUs, the path of a backup, its size */                        \
-    X(world_time, worldTime)   /* world */                                                         \
-    X(world_bytes, worldBytes) /* world */                                                         \
+    X(new_world, newWorld)            /* timeUs, the path of a backup, its size */                 \
+    X(world_time, worldTime)          /* world */                                                  \
+    X(world_set_limit, worldSetLimit) /* world, bytes */                                           \
+    X(world_bytes, worldBytes)        /* world */                                                  \
     X(default_records_limit, defaultRecordsLimit)                                                  \
     X(join_world, joinWorld)           /* world, functions, the options of a Release */            \
     X(sandbox_deploy, sandboxDeploy)   /* release, handlers */                                     \

@@ -95,6 +95,15 @@ napi_value addon_world_time(napi_env env, napi_callback_info info)
     return world ? js_count(env, world->sandbox.time_us) : NULL;
 }
 
+napi_value addon_world_set_limit(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct world *world = unwrap(env, arguments.at[0]);
+    if (world)
+        world->sandbox.quota.bytes_max = js_to_count(env, arguments.at[1]);
+    return NULL;
+}
+
 napi_value addon_world_bytes(napi_env env, napi_callback_info info)
 {
     const struct world *world = unwrap(env, js_arguments(env, info).at[0]);

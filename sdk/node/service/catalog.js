@@ -20,9 +20,12 @@ const BATCH_RECORDS_MAX = 4096;
 /* Not a Mismatch, which would mean that the row has no entry to delete. */
 export class ForeignOrder extends TypeError {}
 
-/* What each member has announced in the `info` of its release. */
-export const announcementsOf = ({ members }) =>
-    Object.values(members).map(({ info }) => JSON.parse(info || "{}"));
+/* What each member has announced in the `info` of its release, if that release has at least the
+ * version `since`. */
+export const announcementsOf = ({ members }, since = 0) =>
+    Object.values(members)
+        .filter(({ version }) => version >= since)
+        .map(({ info }) => JSON.parse(info || "{}"));
 
 export class StoredIndex {
     #parts;
@@ -159,7 +162,7 @@ export class Catalog {
 
     constructor(schema, manifest = { indexes: [], members: {} }) {
         this.schema = schema;
-        this.announcements = announcementsOf(manifest);
+        this.announcements = announcementsOf(manifest, schema.version);
         this.#checkers = new Map(Object.entries(schema.fields).map(([n, f]) => [n, checkerOf(f)]));
         for (const [name, field] of Object.entries(schema.fields))
             if (isTable(field)) this.rowFields.set(name, Object.keys(rowFieldsOf(field)));

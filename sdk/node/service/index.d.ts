@@ -883,8 +883,6 @@ export interface Rehearsal {
     /** The size of the data after the upgrade. */
     finalBytes: number;
     limitBytes: number;
-    /** Whether the final size is within the limit, or no larger than before. */
-    fits: boolean;
     /** The tables that the release lacks, and the first rows, timers and tasks that it could not
      * use, although it would start. */
     problems: string[];
@@ -898,7 +896,7 @@ export interface Rehearsal {
  * @param options as for {@link open}. `unused` lists the tables that may keep their rows although
  * the definition lacks them, such as "Shop.coupons". Any other such table is a problem
  * @throws {MeshError} if the definition would be refused, or the source cannot be read
- * @throws {Failed} if a migration fails
+ * @throws {Failed} if a migration fails, or exceeds the size limit
  */
 export function rehearse(
     definition: Definition<any, any>,

@@ -119,11 +119,11 @@ export async function copyOf(definition, source, program) {
 /* `servicesN` services share the memory, unless they have their own limits. */
 export function rehearseOn(world, definition, { recordsBytesMax, unused }, servicesN) {
     const limitBytes = recordsBytesMax ?? Math.floor(addon.defaultRecordsLimit() / servicesN);
-    const [{ version }, bytesBefore] = [readSchema(world.store), world.bytes];
+    const { version } = readSchema(world.store);
+    world.setLimit(limitBytes);
     const [startedAt, residentBytes] = [performance.now(), process.memoryUsage.rss()];
     new Sandbox(definition, world);
     const duration = performance.now() - startedAt;
-    const finalBytes = world.bytes;
     const hidden = lacking(definition, storedTableNames(world.store));
     return {
         fromVersion: version,
@@ -131,9 +131,8 @@ export function rehearseOn(world, definition, { recordsBytesMax, unused }, servi
         // Without a migration, the previous release serves while the new indexes are built.
         pause: version < definition.version ? duration : 0,
         peakMemoryBytes: Math.max(0, 1024 * process.resourceUsage().maxRSS - residentBytes),
-        finalBytes,
+        finalBytes: world.bytes,
         limitBytes,
-        fits: finalBytes <= Math.max(limitBytes, bytesBefore),
         problems: [
             ...unknownProblems(hidden, definition, unused),
             ...summarize(problemsOf(world, definition)),

@@ -37,6 +37,10 @@ export class World {
         return addon.worldBytes(this.#native);
     }
 
+    setLimit(bytes) {
+        addon.worldSetLimit(this.#native, bytes);
+    }
+
     /* Adds a release. Its `executor` has the methods execute(), query() and nextTime(). A call of
      * the result returns { status, code, reply }. Only with a Release can it be deployed. */
     join(functions, executor, described = undefined) {

@@ -75,7 +75,8 @@ def test_a_thread_or_a_process_ends_while_its_tasks_run(end):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_a_rolling_deploy_adds_a_service():
+@pytest.mark.parametrize("release", [1, 2])  # the second one has a migration
+def test_a_rolling_deploy_adds_a_service(release):
     with Mesh(run=0) as mesh:
         workers = {name: nodejs.member(mesh, name) for name in mesh.names}
         for worker in workers.values():
@@ -83,7 +84,7 @@ def test_a_rolling_deploy_adds_a_service():
         for name, worker in workers.items():
             worker("s.close()")
             worker(
-                f"zmqnet.openAll([shop(), shop(1, {{ name: 'Bar' }})], {{ name: '{name}', dataDir: '{name}', timeout: 60000 }})"
+                f"zmqnet.openAll([shop({release}), shop(1, {{ name: 'Bar' }})], {{ name: '{name}', dataDir: '{name}', timeout: 60000 }})"
                 ".then((all) => void ([s, globalThis.bar] = all))"
             )
             worker("s.add(oneTea)")

@@ -283,6 +283,12 @@ test("a migration converts the stored work of a function whose meaning has chang
     };
     fails(() => old.upgrade(next(toSend)), /refund/);
     fails(() => old.upgrade(next(toCents)), /mail/);
+    const both = { since: { refund: 2, send: 2 } };
+    const renamesOnly = release("send", {
+        ...both,
+        migrations: { 2: (d) => void (toCents(d), toSend(d)) },
+    });
+    fails(() => old.upgrade(renamesOnly), /send has changed/);
     const discardsNone = (data) => (toSend(data), data.work("refund").discard(() => false));
     fails(() => old.upgrade(next(discardsNone)), /refund has changed/);
     fails(
@@ -441,14 +447,14 @@ test("a rehearsal and an opened backup migrate a copy", async () => {
     box.save("export.json");
     for (const source of ["last.backup", "export.json", "shop.data"]) {
         const result = await rehearse(shop(2), source);
-        const { fromVersion, toVersion, fits, problems } = result;
-        assert.deepEqual([fromVersion, toVersion, fits, problems], [1, 2, true, []]);
+        const { fromVersion, toVersion, problems } = result;
+        assert.deepEqual([fromVersion, toVersion, problems], [1, 2, []]);
         assert.ok(result.pause > 0 && result.peakMemoryBytes >= 0 && result.finalBytes > 0);
     }
     const growing = shop(2, {
         migrations: { 2: (data) => data.fields.set("opened", "x".repeat(9999)) },
     });
-    assert.equal((await rehearse(growing, "last.backup", { recordsBytesMax: 9999 })).fits, false);
+    await assert.rejects(rehearse(growing, "last.backup", { recordsBytesMax: 9999 }), /would grow/);
     const broken = shop(2, { migrations: { 2: () => null.x } });
     await assert.rejects(rehearse(broken, "shop.data"), { name: "Failed" });
     assert.deepEqual(openBackup(shop(2), "last.backup").news(), [0, 1]);

@@ -123,8 +123,6 @@ export async function rehearse(target, { source, unused }) {
         `final size: ${sizeText(result.finalBytes)} of at most ${sizeText(result.limitBytes)}`,
     );
     for (const problem of result.problems) await print(problem);
-    if (!result.fits)
-        throw new MeshError("the data would exceed its size limit. Raise `recordsBytesMax`");
     if (result.problems.length > 0) throw new MeshError("this release does not fit the data");
     await print("this release can read all records, and has the functions of all timers and tasks");
 }

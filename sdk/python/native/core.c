@@ -350,6 +350,15 @@ static PyObject *world_time(struct world *self, PyObject *unused)
     return PyLong_FromUnsignedLongLong(self->sandbox.time_us);
 }
 
+static PyObject *world_set_limit(struct world *self, PyObject *args)
+{
+    unsigned long long bytes_max;
+    if (!PyArg_ParseTuple(args, "K", &bytes_max))
+        return NULL;
+    self->sandbox.quota.bytes_max = bytes_max;
+    Py_RETURN_NONE;
+}
+
 static PyObject *world_read(struct world *self, PyObject *unused)
 {
     return py_txn_snapshot(&self->sandbox.records.view);
@@ -481,6 +490,7 @@ bool py_add_core(PyObject *module)
     static PyMethodDef world_methods[] = {
         PY_METHOD("time_us", world_time, METH_NOARGS),
         PY_METHOD("read", world_read, METH_NOARGS),
+        PY_METHOD("set_limit", world_set_limit, METH_VARARGS),
         {0},
     };
     static PyMethodDef release_methods[] = {

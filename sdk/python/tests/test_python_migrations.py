@@ -187,6 +187,16 @@ def test_a_migration_must_fill_a_field_whose_default_changes():
     assert rows(new)[0] == ("tea", "1.5", False)
 
 
+@pytest.mark.parametrize("is_written", [True, False])
+def test_a_later_release_may_reuse_the_name_of_a_field_that_a_migration_has_deleted(is_written):
+    old = Sandbox(define("class S:\n keep: int = 0\n limit: int = 5"))
+    if is_written:
+        do(old, lambda s: setattr(s, "limit", 7))
+    deletes = migration("data.fields.pop('limit', None)")
+    new = old.upgrade(define("class S:\n keep: int = 0\n limit: str = 'none'" + deletes))
+    assert look(new, lambda s: s.limit) == "none"
+
+
 PLAIN = "name: str; price: str = '0'"
 BASIC, PRO = (f"{PLAIN}; tier: str = '{tier}'" for tier in ("basic", "pro"))
 COPY = "for key, row in data.table('%s').items(): data.table('%s')[str(key)] = dict(FILL, **row)\n"
@@ -268,6 +278,7 @@ def test_a_migration_converts_discards_and_renames_stored_work():
         ("pass", dict(since=2), "refund"),
         ("pass", dict(name="repay"), "refund"),
         ("data.work('refund').discard(lambda args: args['amount'] == 2)", dict(since=2), "older"),
+        ("data.work('refund').rename('repay')", dict(name="repay", since=2), "older"),
         ("data.work('refund').discard(lambda args: (x for x in ()))", {}, "True or False"),
         ("data.work('refund').update(lambda args: None)", {}, "must return the arguments"),
         (
@@ -371,16 +382,21 @@ def test_a_rehearsal_reports_a_table_that_the_release_lacks(tmp_path, more, capl
     assert not zmqnet.rehearse(cls, path, unused=["S.t"]).problems
 
 
-def test_a_rehearsal_reports_the_costs_and_whether_the_result_fits(tmp_path):
+def test_a_rehearsal_reports_the_costs_and_applies_the_size_limit(tmp_path):
     priced().save(path := tmp_path / "1.json")
     grow = migration("t.update(lambda row: dict(row, name='x' * 100_000))")
     cls = row_release("name: str; price: str = '0'", grow)
     result = zmqnet.rehearse(cls, path)
     assert (result.from_version, result.to_version, result.migrations) == (1, 2, {2: "to_2"})
-    assert (
-        result.bytes_before < 200_000 < result.bytes_after and result.fits and not result.problems
-    )
-    tight = zmqnet.rehearse(cls, path, records_bytes_max=100_000)
-    assert not tight.fits and "the state would grow" in tight.problems[0] in str(tight)
+    assert result.bytes_before < 200_000 < result.bytes_after and not result.problems
+    with pytest.raises(Failed, match="the deploy would fail.*would grow.*limit is 100000 bytes"):
+        zmqnet.rehearse(cls, path, records_bytes_max=100_000)
+    shrink = migration("t.update(lambda row: dict(row, name=''))", 3)
+    with pytest.raises(Failed, match="the deploy would fail.*far more than their limit"):
+        zmqnet.rehearse(row_release(PLAIN, grow + shrink), path, records_bytes_max=20_000)
+    indexed = row_release(PLAIN, "i = zmqnet.index(t, lambda r: r.price)")
+    full = zmqnet.rehearse(indexed, path, records_bytes_max=2 * result.bytes_before)
+    limit = full.bytes_after - 1  # a new index may exceed it, so that a release can purge the store
+    assert not zmqnet.rehearse(indexed, path, records_bytes_max=limit).problems
     with pytest.raises(Failed, match="the deploy would fail.*ValueError"):
         zmqnet.rehearse(row_release("name: str; price: int", migration(CENTS % "")), path)

@@ -296,12 +296,13 @@ class Shop:
 # ---- one process with several services, and one replica with several workers ----
 
 
-def test_no_service_is_migrated_if_the_migration_of_another_one_fails():
-    def both(shop, other):
-        other = other.replace("class Shop", "class Other").replace("Row", "OtherRow")
-        opens = "zmqnet.open = lambda _, **options: globals().update(both=zmqnet.open_all(Other, Shop, **options)) or both[Shop]"
-        return f"{other}\n{shop}\n{opens}"
+def both(shop, other):
+    other = other.replace("class Shop", "class Other").replace("Row", "OtherRow")
+    opens = "zmqnet.open = lambda _, **options: globals().update(both=zmqnet.open_all(Other, Shop, **options)) or both[Shop]"
+    return f"{other}\n{shop}\n{opens}"
 
+
+def test_no_service_is_migrated_if_the_migration_of_another_one_fails():
     show = "[service.call(cls.first) for service, cls in zip(both, (Other, Shop))]"
     with Mesh(run=0) as mesh:
         add_accounts(old := Program(mesh, both(EUROS, EUROS)), "1", "n/a")
@@ -369,6 +370,16 @@ def test_a_replica_whose_migration_has_failed_forwards_the_calls_that_keep_their
         wait_until(lambda: workers[0](changed).startswith("Refused 501"), 60, "a refusal")
         assert workers[0]("shop.call(Shop.delete, 1), shop.call(Shop.count)") == "(None, 1)"
         assert programs["bravo"]("shop.call(Shop.deposit, 0)") == "100"
+
+
+def test_a_rolling_deploy_adds_a_service_and_migrates_another_one():
+    with Mesh(run=0) as mesh:
+        programs = three(mesh, EUROS)
+        add_accounts(programs["charlie"], "1")
+        for name in mesh.names:
+            new = restart(mesh, programs, name, both(CENTS, EUROS))
+            assert new("shop.call(Shop.deposit, 0)") == "100"
+        assert new("both[Other].call(Other.add, OtherRow('2'))") == "1"
 
 
 def test_one_handled_sigterm_ends_the_wait_after_a_failed_migration():

@@ -221,6 +221,7 @@ class World:
     def time_us(self) -> int: ...
     def read(self) -> Txn:
         """A read-only copy of the records, which takes constant time."""
+    def set_limit(self, records_bytes_max: int, /) -> None: ...
 
 @final
 class Release:

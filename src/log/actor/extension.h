@@ -28,6 +28,9 @@ struct zn_extension_facts {
     bool does_leader_execute; /* another replica leads, and reports the preference 0 */
     uint64_t log_id;          /* 0 until the replica belongs to a log */
     uint64_t records_bytes_max;
+    /* At a leader that does not execute: the room for entries on its own disk, and on those of a
+     * majority. */
+    uint64_t room_bytes;
     const struct zn_roster *roster;
 };
 

@@ -409,6 +409,15 @@ static bool does_leader_execute(const struct zn_group *group)
                .preference == 0;
 }
 
+static uint64_t room_of_leader(const struct zn_group *group)
+{
+    if (!zn_group_is_running(group) || group->leader != group->roster.self)
+        return 0;
+    uint64_t own_bytes = zn_logstore_room_bytes(group->store);
+    uint64_t majority_bytes = zn_room_of_majority(group);
+    return own_bytes < majority_bytes ? own_bytes : majority_bytes;
+}
+
 /* Returns the time at which the extension needs another turn. */
 static uint64_t turn_extension(struct zn_group *group)
 {
@@ -432,6 +441,8 @@ static uint64_t turn_extension(struct zn_group *group)
         .does_leader_execute = does_leader_execute(group),
         .log_id = group->bootstrap.durable.identity.log_id,
         .records_bytes_max = group->limits.records_quota->bytes_max,
+        /* Only a leader that executes no calls can be migrating. */
+        .room_bytes = group->extension_state.executing_term == 0 ? room_of_leader(group) : 0,
         .roster = &group->roster,
     };
     struct zn_extension_state *state = &group->extension_state;

@@ -31,6 +31,7 @@ void zn_core_close(struct zn_core *core)
     zn_release_close(&core->release);
     zn_bytes_free(&core->scratch.bytes);
     zn_bytes_free(&core->reply.bytes);
+    zn_bytes_free(&core->converted.bytes);
 }
 
 struct zn_store zn_core_store(struct zn_core *core, zmqnet_txn *txn)

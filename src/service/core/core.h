@@ -82,6 +82,9 @@ struct zn_core {
     struct zn_core_manifest manifest; /* scratch space */
     /* During a migration, by function: its stored work must still be converted. */
     bool has_old_work[ZMQNET_FUNCTIONS_MAX];
+    uint32_t migration; /* the number of the migration that is running */
+    /* The hashes of the names under which that migration has stored converted work, as words. */
+    struct zn_writer converted;
 
     uint64_t ids_n;
     struct zn_core_call call;

@@ -168,14 +168,6 @@ static int build(const struct zn_deploy *deploy)
 
 /* ---- what the members list ---- */
 
-static bool has_word(struct zn_slice words, uint64_t wanted)
-{
-    for (uint64_t word; zn_slice_take_words(&words, &word, 1);)
-        if (word == wanted)
-            return true;
-    return false;
-}
-
 static bool has_name(struct zn_slice names, struct zn_slice wanted)
 {
     while (names.n > 0)
@@ -184,10 +176,12 @@ static bool has_name(struct zn_slice names, struct zn_slice wanted)
     return false;
 }
 
-static struct zn_announcement announcement_of(const struct zn_stored_member *member)
+/* An outdated release runs no code, so it needs no index and no periodic command. */
+static struct zn_announcement announcement_of(const struct zn_core_manifest *manifest, uint32_t i)
 {
     struct zn_announcement announcement;
-    if (!zn_announcement_decode(&announcement, member->announcement))
+    if (!zn_announcement_decode(&announcement, manifest->members[i].announcement) ||
+        announcement.version != manifest->version)
         return (struct zn_announcement){0};
     return announcement;
 }
@@ -199,8 +193,8 @@ static void follow_indexes(struct zn_core_manifest *manifest)
         uint64_t hash = zn_slice_hash(index->declaration);
         bool is_announced = false, is_proposed = false;
         for (uint32_t m = 0; m < manifest->members_n; m++) {
-            is_announced |= has_word(announcement_of(&manifest->members[m]).indexes, hash);
-            is_proposed |= has_word(manifest->members[m].proposal, hash);
+            is_announced |= zn_slice_has_word(announcement_of(manifest, m).indexes, hash);
+            is_proposed |= zn_slice_has_word(manifest->members[m].proposal, hash);
         }
         if (!is_announced && !is_proposed) {
             ZN_SOMETIMES(true, "an index is dropped");
@@ -221,7 +215,7 @@ static void follow_periodic(const struct zn_deploy *deploy)
     while (zn_item_next(&work->store, ZN_PERIODIC_ID_PREFIX, item.id, &item)) {
         bool is_listed = zn_release_find_runnable(work->release, ZN_WORK_PERIODIC, item.function);
         for (uint32_t i = 0; i < manifest->members_n && !is_listed; i++)
-            is_listed = has_name(announcement_of(&manifest->members[i]).periodic, item.function);
+            is_listed = has_name(announcement_of(manifest, i).periodic, item.function);
         if (!is_listed)
             zn_item_delete(&work->store, &item);
     }
@@ -357,7 +351,7 @@ static bool are_built(const struct zn_core_manifest *manifest, struct zn_slice h
     for (uint32_t i = 0; i < manifest->indexes_n; i++) {
         const struct zn_stored_index *index = &manifest->indexes[i];
         built_n += (index->state == ZN_INDEX_BUILT || index->state == ZN_INDEX_IN_USE) &&
-                   has_word(hashes, zn_slice_hash(index->declaration));
+                   zn_slice_has_word(hashes, zn_slice_hash(index->declaration));
     }
     return built_n == hashes.n / 8;
 }
@@ -519,9 +513,14 @@ void zn_deploy_finish_migration(const struct zn_deploy *deploy, struct zn_slice 
     manifest->version = release->options.version;
     manifest->has_orphans = false;
     manifest->attempts_n = 0;
-    manifest->members_n = 1;
-    manifest->members[0] = (struct zn_stored_member){
-        .name = member, .announcement = zn_writer_slice(&release->announcement)};
+    /* The other announcements stay, because they say which services each member opens. */
+    for (uint32_t i = 0; i < manifest->members_n; i++)
+        manifest->members[i].proposal = (struct zn_slice){0};
+    struct zn_stored_member *own = add_member(manifest, member);
+    if (!own) /* a member that is overwritten announces itself again when it is upgraded */
+        own = &manifest->members[0];
+    *own = (struct zn_stored_member){.name = member,
+                                     .announcement = zn_writer_slice(&release->announcement)};
     follow_periodic(deploy);
     store(deploy);
 }

@@ -28,7 +28,8 @@
  * Bit i in the flags of TEND ends the back-off of the manifest's i-th release.
  *
  * An index exists for as long as an announcement or a proposal lists it. A periodic command keeps
- * its next run for as long as an announcement lists it.
+ * its next run for as long as an announcement lists it. Announcements from before a migration do
+ * not count for either.
  */
 #ifndef ZN_SERVICE_CORE_DEPLOY_H
 #define ZN_SERVICE_CORE_DEPLOY_H
@@ -79,7 +80,7 @@ void zn_deploy_fail_index(const struct zn_deploy *deploy, uint32_t id, struct zn
  * changes, so must all members, and all indexes are dropped. */
 void zn_deploy_replace_schema(const struct zn_deploy *deploy, uint32_t version,
                               struct zn_slice schema);
-/* Makes the manifest that of migrated data, which only `member` has announced. The caller has set
+/* Makes the manifest that of migrated data, on which only the release of `member` may run. The caller has set
  * the indexes and the schema. */
 void zn_deploy_finish_migration(const struct zn_deploy *deploy, struct zn_slice member);
 

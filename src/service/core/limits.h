@@ -52,6 +52,8 @@
 #define ZN_MIGRATION_RECORD_US (10 * ZN_MS)
 /* While the migrations run, the clone may grow to this multiple of the size limit. */
 #define ZN_MIGRATION_GROWTH_FACTOR 3
+/* For how long the result of a migration waits until compaction has made room for it. */
+#define ZN_MIGRATION_ROOM_WAIT_US (5 * ZN_SECOND)
 
 /* ---- transactions ---- */
 

@@ -72,6 +72,21 @@ static bool *old_work_flag(struct zn_core *core, struct zn_slice name)
     return function ? &core->has_old_work[zn_release_number(&core->release, function)] : NULL;
 }
 
+static bool is_converted(const struct zn_core *core, struct zn_slice name)
+{
+    return zn_slice_has_word(zn_writer_slice(&core->converted), zn_slice_hash(name));
+}
+
+/* Work that is only renamed keeps its old meaning, although its new name may have another one. */
+static void note_work(struct zn_core *core, struct zn_slice name, bool is_old, bool was_converted)
+{
+    const struct zn_function *function = zn_release_find(&core->release, name);
+    if (function && (is_old || (!was_converted && function->since == core->migration)))
+        *old_work_flag(core, name) = true;
+    if (was_converted && !is_converted(core, name))
+        zn_writer_add_word(&core->converted, zn_slice_hash(name));
+}
+
 int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_converter *convert,
                         void *arg)
 {
@@ -81,6 +96,7 @@ int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_conve
     const struct zn_slice name = zn_slice_of(function);
     bool *flag = old_work_flag(txn->core, name);
     bool is_old = flag && *flag;
+    bool was_converted = is_converted(txn->core, name);
     if (flag)
         *flag = false;
     struct zn_item item = {0};
@@ -96,9 +112,11 @@ int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_conve
             item.function = zn_slice_of(work.function);
             item.body = (struct zn_slice){work.body, work.body_bytes};
             zn_item_write(store, &item);
-            flag = old_work_flag(txn->core, item.function);
-            if (flag)
-                *flag |= is_old && work.is_unconverted;
+            /* Work that keeps its name is judged by its own flag. */
+            bool is_renamed = !zn_slice_equals(item.function, name);
+            if (is_renamed || is_old || !work.is_unconverted)
+                note_work(txn->core, item.function, is_old && work.is_unconverted,
+                          was_converted || !work.is_unconverted);
         }
     }
     return txn->error;
@@ -177,6 +195,8 @@ static bool migrate(struct run *run, uint32_t version)
 {
     struct zn_slice out = {0};
     mark_old_work(run, version);
+    run->core->migration = version;
+    zn_writer_reset(&run->core->converted);
     begin_phase(run, ZN_MIGRATION_MIGRATING);
     run->migration->version = version;
     int code = run->options->migrate(&run->txn, version, &out, run->options->arg);
@@ -341,6 +361,7 @@ struct zn_tree_diff *zn_migration_run(struct zn_migration *migration, struct zn_
     zn_bytes_free(&run.cursor.bytes);
     if (is_done) {
         *diff = (struct zn_tree_diff){.from = records, .to = clone};
+        migration->difference_bytes = zn_tree_diff_bytes(diff);
         return diff;
     }
     free(diff);

@@ -46,6 +46,8 @@ struct zn_migration {
     struct zn_draft draft;
     atomic_uint phase, version; /* `version` is the number of the migration that is running */
     atomic_ullong records_n;    /* before the migration */
+
+    uint64_t difference_bytes; /* of the result */
 };
 
 /* Runs an attempt on a clone of `records`, and frees `records`. Returns the difference to publish.

@@ -189,6 +189,34 @@ static void watch_progress(struct zn_rollout *r, uint64_t elapsed_us)
     attempt->must_end |= attempt->error[0] != '\0';
 }
 
+/* An entry takes room twice, because it also raises the reserve for the next snapshot. A result
+ * that fits into one entry needs no more than any command. */
+uint64_t zn_rollout_needed_bytes(const struct zn_rollout *r)
+{
+    uint64_t bytes = r->migration.difference_bytes;
+    return bytes > ZMQNET_ENTRY_MAX ? 2 * bytes : 0;
+}
+
+/* Rule 6. Compaction, or the first reports of the followers, may bring the room within seconds. */
+static void watch_room(struct zn_rollout *r, uint64_t elapsed_us)
+{
+    struct zn_own_attempt *attempt = &r->attempt;
+    if (attempt->stage != ZN_STAGE_VALIDATED || attempt->has_room || attempt->must_end)
+        return;
+    uint64_t needed_bytes = zn_rollout_needed_bytes(r);
+    attempt->has_room = needed_bytes <= r->facts.room_bytes;
+    attempt->room_wait_us += elapsed_us;
+    if (attempt->has_room && r->release->options.skips_backup)
+        attempt->stage = ZN_STAGE_BACKED_UP;
+    if (attempt->has_room || attempt->room_wait_us < ZN_MIGRATION_ROOM_WAIT_US)
+        return;
+    attempt->must_end = true;
+    WRITE_TEXT(attempt->error,
+               "the disks have no room for the migrated data. At least %" PRIu64 " MiB more must "
+               "be free at this machine, and at a majority of the machines",
+               ((needed_bytes - r->facts.room_bytes) >> 20) + 1);
+}
+
 static void follow_attempt(struct zn_rollout *r, uint64_t elapsed_us)
 {
     const struct zn_rollout_facts *facts = &r->facts;
@@ -202,9 +230,11 @@ static void follow_attempt(struct zn_rollout *r, uint64_t elapsed_us)
         return;
     r->has_attempted = true;
     watch_progress(r, elapsed_us);
+    watch_room(r, elapsed_us);
     bool is_publishing = r->migration.phase == ZN_MIGRATION_PUBLISHING;
-    bool must_yield = (facts->siblings < ZN_STAGE_LEADING || facts->is_stopping) && !is_publishing;
-    ZN_SOMETIMES(must_yield && !facts->is_stopping, "a migration ends because of another service");
+    bool gives_up = facts->is_stopping || facts->is_leaving;
+    bool must_yield = (facts->siblings < ZN_STAGE_LEADING || gives_up) && !is_publishing;
+    ZN_SOMETIMES(must_yield && !gives_up, "a migration ends because of another service");
     r->attempt.must_end |= must_yield;
     if (r->attempt.must_end)
         cancel_job(r);
@@ -265,7 +295,8 @@ static void judge_same_version(struct zn_rollout *r)
         judge_refusal(r, own_member(r).proposal.n > 0 || r->manifest.has_orphans);
     } else if (zn_core_manifest_admits(&r->manifest, release) &&
                (!release->options.compare || is_announced(r))) {
-        set_standing(r, ZN_STANDING_EXECUTING, ZN_STAGE_DONE, ZN_PREFERENCE_EXECUTES);
+        set_standing(r, ZN_STANDING_EXECUTING, ZN_STAGE_DONE,
+                     r->facts.has_failed_sibling ? ZN_PREFERENCE_INDEXES : ZN_PREFERENCE_EXECUTES);
         r->report.is_ready = true;
         r->has_proposed = false;
     } else if (may_announce(r) && !needs_comparison(r) && are_indexes_built(r)) {
@@ -374,7 +405,8 @@ static void judge_pending_migration(struct zn_rollout *r)
     /* An observer cannot migrate, and must not stop a rolling deploy before it reaches a member. */
     report->is_ready = !facts->is_full_member && facts->does_leader_execute;
     const char *reason = "";
-    if (!facts->is_full_member)
+    bool may_lead = facts->is_full_member && !facts->is_leaving;
+    if (!may_lead)
         reason = ", which only a full member can start";
     else if (r->job != ZN_JOB_NONE)
         reason = ", because its last attempt has not returned yet";
@@ -382,7 +414,7 @@ static void judge_pending_migration(struct zn_rollout *r)
         reason = ", because another service of this process is not ready for the upgrade";
     WRITE_TEXT(report->why, "this release is waiting for migration %" PRIu32 "%s", next_version,
                reason);
-    if (is_backing_off || !facts->is_full_member || !facts->is_caught_up || facts->is_stopping ||
+    if (is_backing_off || !may_lead || !facts->is_caught_up || facts->is_stopping ||
         r->job != ZN_JOB_NONE)
         return;
     r->stage = facts->term != 0 ? ZN_STAGE_LEADING : ZN_STAGE_WANTED;
@@ -577,7 +609,8 @@ static enum zn_job_kind next_job(struct zn_rollout *r)
         return ZN_JOB_NONE;
     if (attempt->stage == ZN_STAGE_LEADING)
         return ZN_JOB_MIGRATE;
-    bool is_due = attempt->stage == ZN_STAGE_VALIDATED && r->facts.siblings >= ZN_STAGE_VALIDATED;
+    bool is_due = attempt->stage == ZN_STAGE_VALIDATED && attempt->has_room &&
+                  r->facts.siblings >= ZN_STAGE_VALIDATED;
     return is_due ? ZN_JOB_BACK_UP : ZN_JOB_NONE;
 }
 
@@ -624,8 +657,7 @@ void zn_rollout_job_ended(struct zn_rollout *r, int code, struct zn_slice why)
     if (!is_wanted || code == ZMQNET_CODE_NOT_YET)
         return;
     if (code == 0) {
-        bool needs_backup = job == ZN_JOB_MIGRATE && !r->release->options.skips_backup;
-        attempt->stage = needs_backup ? ZN_STAGE_VALIDATED : ZN_STAGE_BACKED_UP;
+        attempt->stage = job == ZN_JOB_MIGRATE ? ZN_STAGE_VALIDATED : ZN_STAGE_BACKED_UP;
         return;
     }
     attempt->must_end = true;

@@ -15,10 +15,12 @@
  *   5. The start of an attempt is committed first, so that the next leader can count an attempt
  *      that has killed its process. After a failure, or two lost attempts, that release backs off.
  *      The back-off always ends, and does not delay any other release.
- *   6. An attempt fails if it stops making progress.
+ *   6. An attempt fails if it stops making progress. It also fails if the disks have no room for
+ *      its result, because a part of that result would fill them and stop the previous release.
  *   7. The services of one process migrate together. None is cloned until this replica leads all of
  *      them, and none is published until all are validated and backed up. A service that only adds
- *      fields or indexes announces them at that same point.
+ *      fields or indexes announces them at that same point. A process with a failed service never
+ *      becomes ready, and so runs no timers. It therefore prefers not to lead its other services.
  *   8. A replica that cannot execute keeps running if another replica may need its vote.
  */
 #ifndef ZN_SERVICE_CORE_ROLLOUT_H
@@ -89,7 +91,7 @@ enum zn_stage {
 /* The preferences of rule 4. The member with the highest one should lead. */
 enum zn_preference {
     ZN_PREFERENCE_VOTES = -2,
-    ZN_PREFERENCE_INDEXES = -1,
+    ZN_PREFERENCE_INDEXES = -1, /* or it waits for another service */
     ZN_PREFERENCE_EXECUTES = 0,
     ZN_PREFERENCE_WANTS = 1, /* and up to ZN_REPLICAS_MAX more, for an earlier name */
     ZN_PREFERENCE_MIGRATES = 2 + ZN_REPLICAS_MAX,
@@ -103,14 +105,17 @@ struct zn_rollout_facts {
     bool has_log;           /* false while a new service waits for the other replicas */
     bool keeps_state, is_caught_up, is_stopping;
     bool is_full_member;
+    bool is_leaving;          /* the peers file no longer lists it as a full member */
     bool does_leader_execute; /* another replica leads, and does not say that it cannot execute */
+    uint64_t room_bytes;      /* at the leader, as in struct zn_extension_facts */
     uint32_t voters_n;
     uint32_t down_voters_n; /* to which this replica is not connected */
     uint32_t name_rank;     /* the number of members whose names sort before that of this replica */
     /* Returns whether the replica is a member that keeps the state. */
     bool (*is_member)(struct zn_slice name, const void *arg);
     const void *arg;
-    enum zn_stage siblings; /* the lowest stage of the process's other services, or DONE */
+    enum zn_stage siblings;  /* the lowest stage of the process's other services, or DONE */
+    bool has_failed_sibling; /* one of those services is FAILED or REFUSED */
 };
 
 /* At most one job runs at a time. */
@@ -150,7 +155,8 @@ struct zn_rollout {
         enum zn_stage stage; /* LEADING, VALIDATED or BACKED_UP */
         bool must_end;
         char error[ZN_ROLLOUT_TEXT_BYTES]; /* why it must end; "" if that is not its own fault */
-        uint64_t running_us, stalled_us, touches_n; /* rule 6 */
+        uint64_t running_us, stalled_us, touches_n, room_wait_us; /* rule 6 */
+        bool has_room;
     } attempt;
     bool has_attempted;
     uint64_t job_term; /* the term of the attempt to which the job belongs; 0 once it is unwanted */
@@ -182,6 +188,8 @@ enum zn_job_kind zn_rollout_take_job(struct zn_rollout *r);
 /* `code` is 0, ZMQNET_CODE_NOT_YET if the job could not start, or else a failure with its
  * reason. */
 void zn_rollout_job_ended(struct zn_rollout *r, int code, struct zn_slice why);
+/* Returns the disk space that the publication of a validated result needs. */
+uint64_t zn_rollout_needed_bytes(const struct zn_rollout *r);
 /* Returns whether the owner must keep the result of the migration for the step PUBLISH. */
 bool zn_rollout_needs_result(const struct zn_rollout *r);
 

@@ -171,6 +171,7 @@ static bool turn_rollout(struct zn_sandbox_release *release, struct zn_rollout *
         .keeps_state = true,
         .is_caught_up = true,
         .is_full_member = true,
+        .room_bytes = UINT64_MAX,
         .voters_n = 1,
         .is_member = is_member,
         .siblings = ZN_STAGE_DONE,

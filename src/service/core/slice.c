@@ -104,3 +104,11 @@ bool zn_slice_take_sized(struct zn_slice *in, struct zn_slice *slice)
     *in = zn_slice_after(*in, slice->n);
     return true;
 }
+
+bool zn_slice_has_word(struct zn_slice words, uint64_t wanted)
+{
+    for (uint64_t word; zn_slice_take_words(&words, &word, 1);)
+        if (word == wanted)
+            return true;
+    return false;
+}

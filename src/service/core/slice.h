@@ -71,5 +71,6 @@ struct zn_slice zn_slice_take_until(struct zn_slice *in, char separator);
 bool zn_slice_take_field(struct zn_slice *in, uint64_t *number);
 bool zn_slice_take_words(struct zn_slice *in, uint64_t *words, size_t n);
 bool zn_slice_take_sized(struct zn_slice *in, struct zn_slice *slice);
+bool zn_slice_has_word(struct zn_slice words, uint64_t wanted);
 
 #endif

@@ -2,6 +2,7 @@
 """Upgrades of a service in C (support/purse.c), and what an operator sees of them."""
 
 import concurrent.futures
+import contextlib
 import shutil
 
 import pytest
@@ -306,6 +307,40 @@ def test_a_full_disk_fails_the_attempt_and_leaves_no_partial_backup():
             assert purse.backups() == []
             purse.deploy(2, release="second")
             assert purse.balance() == "10000 ct" and len(purse.backups()) == 1
+
+
+@pytest.mark.needs("loop devices")
+@pytest.mark.parametrize("count, no_backup", [(1, 0), (1, 1), (3, 0)])
+def test_a_result_that_the_disks_cannot_take_fails_the_attempt_before_it_is_written(
+    count, no_backup
+):
+    with Purse(count) as purse, contextlib.ExitStack() as stack:
+        upgraded = purse.names[-1]
+        tight = [
+            stack.enter_context(disks.file_system(purse.dir, name, mib=200))
+            for name in purse.names[:2]
+        ]
+        for disk in tight:
+            (disk / "lost+found").rmdir()
+        purse_with_100_euros(purse)
+        for _ in range(10):
+            purse.do("1 fill 2000")
+        purse.deploy(1)  # a clean stop compacts the log
+        with contextlib.ExitStack() as filled:
+            for disk in tight:
+                filled.enter_context(disks.nearly_full(disk, free_mib=40))
+            purse.deploy(1)  # each replica measures its disk at once
+            assert purse.do("1 deposit 0") == "100 EUR"
+            if count == 1:
+                assert "more must be free" in purse.refusal(2, no_backup=no_backup)
+                purse.deploy(1)
+            else:
+                purse.launch(2, upgraded)
+                purse.reports("migration_failed", upgraded, "more must be free", needs_person=True)
+            assert purse.do("1 deposit 1") == "101 EUR"
+            assert not list(purse.dir.glob("*/upgrades/*"))
+        purse.deploy(2, release="with room")
+        assert purse.balance() == "10100 ct"
 
 
 def test_a_backup_that_cannot_be_written_fails_the_attempt_unless_it_is_skipped():

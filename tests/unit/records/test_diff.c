@@ -61,6 +61,7 @@ static void apply_encoded(const struct zn_effects *entry)
 static struct counts replicate(struct zn_tree_diff *diff, size_t bytes_max)
 {
     const struct zn_summary before = diff->from.summary, after = diff->to.summary;
+    uint64_t left_bytes = zn_tree_diff_bytes(diff);
     struct counts counts = {0};
     struct zn_effects entry;
     do {
@@ -72,11 +73,13 @@ static struct counts replicate(struct zn_tree_diff *diff, size_t bytes_max)
         for (struct zn_reader writes = entry.writes; zn_write_take(&writes, &write); n++)
             bytes += zn_write_bytes(&write);
         assert_true(bytes <= bytes_max || n == 1);
+        left_bytes -= bytes;
         assert_true(n == 0 || !(entry.flags & ZN_EFFECTS_LAST));
         counts.writes_n += n;
         apply_encoded(&entry);
     } while (!(entry.flags & ZN_EFFECTS_LAST));
     assert_int_equal(entry.outcome.code, 0);
+    assert_int_equal(left_bytes, 0);
     assert_int_equal(follower.now.published.summary.n, after.n);
     assert_int_equal(zn_records_digest(&follower), after.hash);
     zn_tree_diff_free(&diff);

@@ -237,7 +237,8 @@ class Executor:
     def _query(self, message: Json, store: Store, _: None) -> Reply:
         catalog, name = self._current_catalog(store), message["call"]
         if name not in self.definition.queries:
-            if any(name in queries for queries in announced(catalog.schema, "queries")):
+            others = announced(catalog.schema, "queries", self.definition.version)
+            if any(name in queries for queries in others):
                 raise NotYet(f"another replica has the query {name}")
         signature = self._find(name, self.definition.queries)
         call = Call(self._classes, store, catalog, None)

@@ -385,7 +385,7 @@ def migration(version: int) -> typing.Callable[[typing.Callable[[StoredData], No
 
     The function receives what is stored as plain JSON, and must not use the classes of the service.
     So it gives the same result in every later release. It may run again after a failure, so it must
-    have no other effects.
+    have no other effects. At a replica, it runs in a thread of its own.
 
     The first member that has the migration runs it inside of open(), while commands wait. If it
     fails, nothing changes. Otherwise, releases without it run no more calls. A new service starts

@@ -250,6 +250,13 @@ class StoredFields(typing.MutableMapping[str, typing.Any]):
         if self._store.get(key := layout.FIELD + check_name(name).encode()) is None:
             raise KeyError(name)
         self._data._delete(key)
+        self._data._chain.fields.pop(name, None)  # so that a later release may reuse the name
+
+    def pop(self, name: str, /, *default: typing.Any) -> typing.Any:  # type: ignore[override]
+        """Also frees the name of a field that no command has written."""
+        value = super().pop(name, *default)
+        self._data._chain.fields.pop(name, None)
+        return value
 
     def __iter__(self) -> typing.Iterator[str]:
         return (key[1:].decode() for key, _ in self._data._scan(layout.FIELD))

@@ -18,6 +18,7 @@ from .audit import Audit
 from .backups import deploy_on, read_source
 from .catalog import read_schema
 from .definition import Definition
+from .election import services_in
 from .opening import program_of
 from .release import merge, rows_of
 from .schema import Merger, Misfit
@@ -44,8 +45,7 @@ class Rehearsal:
     bytes_before: int  #: The size of the state, as the size limit counts it.
     bytes_after: int  #: The size of the state after the upgrade.
     bytes_max: int  #: The size limit.
-    fits: bool  #: Whether the final size is within the limit, or no larger than before.
-    #: Why the release must not be installed: a size that does not fit, records that it cannot read,
+    #: Why the release must not be installed, although it would start: records that it cannot read,
     #: tables that it lacks, and timers or tasks that it cannot run. Empty if there is no problem.
     problems: list[str]
 
@@ -89,11 +89,13 @@ def rehearse(
     unused             The tables that may keep their rows although the class lacks them, such as
                        "Shop.coupons". Any other such table is a problem.
 
-    Raises Failed if a migration fails. Raises Error if the release would be refused, or if the
-    source cannot be read."""
+    Raises Failed if a migration fails, or exceeds the size limit. Raises Error if the release would
+    be refused, or if the source cannot be read."""
     definition = Definition(service)
     world = read_source(source, program_of(definition, program))
     version, bytes_before = read_schema(world.read())["version"], world.read().size()
+    services_n = max(1, len(services_in(pathlib.Path(source))))  # which share the default limit
+    world.set_limit(limit := records_bytes_max or lib.default_records_limit() // services_n)
     memory_before, since = reset_peak_memory(), time.monotonic()
     try:
         deploy_on(world, service)
@@ -101,7 +103,7 @@ def rehearse(
         raise type(error)(f"the deploy would fail: {error}") from error.__cause__
     seconds, peak_bytes = time.monotonic() - since, memory_bytes("VmHWM") - memory_before
 
-    store, limit = world.read(), records_bytes_max or lib.default_records_limit()
+    store = world.read()
     migrations = {
         n: m.function.__name__ for n, m in sorted(definition.migrations.items()) if n > version
     }
@@ -109,12 +111,6 @@ def rehearse(
     lacking = sorted(read_schema(store)["fields"].keys() - definition.described.keys())
     hidden = [f"{definition.name}.{name}" for name in lacking if store.count(*rows_of(name))]
     problems[:0] = unknown_problems(hidden, unused)
-    if not (fits := store.size() <= max(limit, bytes_before)):
-        problems.insert(
-            0,
-            f"the state would grow to {size_text(store.size())}, but the limit is "
-            f"{size_text(limit)}. Raise `records_bytes_max`, or delete data",
-        )
     return Rehearsal(
         from_version=version,
         to_version=definition.version,
@@ -124,7 +120,6 @@ def rehearse(
         bytes_before=bytes_before,
         bytes_after=store.size(),
         bytes_max=limit,
-        fits=fits,
         problems=problems,
     )
 

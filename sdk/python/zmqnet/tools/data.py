@@ -173,7 +173,7 @@ def rehearse(arguments: argparse.Namespace) -> None:
         target.cls,
         arguments.source,
         program=target.name,
-        records_bytes_max=limit,
+        records_bytes_max=limit or lib.default_records_limit() // len(target.classes),
         unused=arguments.unused,
     )
     print(result, flush=True)

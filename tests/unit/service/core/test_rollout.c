@@ -24,7 +24,7 @@ struct program {
 };
 
 struct member {
-    bool is_running, is_removed, is_observer, is_behind;
+    bool is_running, is_removed, is_observer, is_behind, is_leaving, has_failed_sibling;
     enum zn_stage siblings;
     struct program program;
     struct zn_sandbox_release process;
@@ -37,7 +37,7 @@ static struct world {
     struct member members[MEMBERS];
     int leader;
     uint32_t voters_n, down_voters_n;
-    uint64_t now_us, clock_us;
+    uint64_t now_us, clock_us, room_bytes;
     uint32_t migrations_n, backups_n;
     struct zn_core_manifest manifest;
 } w;
@@ -215,6 +215,9 @@ static const struct zn_rollout_report *turn(int name)
         .name_rank = (uint32_t)name,
         .is_member = is_member,
         .siblings = m->siblings,
+        .has_failed_sibling = m->has_failed_sibling,
+        .is_leaving = m->is_leaving,
+        .room_bytes = w.room_bytes,
     };
     zn_rollout_turn(&m->rollout, &facts);
     return &m->rollout.report;
@@ -740,6 +743,48 @@ CASE(a_backup_that_fails_fails_the_attempt)
     settle();
     assert_says(BRAVO, "the disk is full");
     assert_int_equal(number(), 0);
+}
+
+CASE(a_large_result_waits_for_room_on_the_disks_and_then_fails)
+{
+    struct member *bravo = begin_attempt((struct program){.version = 2});
+    run_job(BRAVO);
+    bravo->rollout.migration.difference_bytes = 10 << 20;
+    w.room_bytes = 19 << 20;
+    for (int s = 0; s < 3; s++, pass(ZN_SECOND))
+        assert_true(send_step(BRAVO) == 0 && take_job(BRAVO) == ZN_JOB_NONE);
+    for (int s = 0; s < 5; s++, pass(ZN_SECOND))
+        turn(BRAVO);
+    settle();
+    assert_says(BRAVO, "At least 2 MiB more must be free");
+    assert_true(w.backups_n == 0 && call("add") == 0);
+
+    begin_attempt((struct program){.version = 2, .id = "another"});
+    run_job(BRAVO);
+    bravo->rollout.migration.difference_bytes = 10 << 20;
+    assert_int_equal(take_job(BRAVO), ZN_JOB_NONE);
+    w.room_bytes = 20 << 20; /* compaction has made room */
+    settle();
+    assert_int_equal(number(), 2);
+}
+
+CASE(a_member_that_is_being_demoted_does_not_migrate)
+{
+    struct member *bravo = begin_attempt((struct program){.version = 2});
+    bravo->is_leaving = true;
+    settle();
+    assert_true(w.leader == ALPHA && w.migrations_n == 0);
+    assert_int_equal(manifest()->attempts[0].losses_n, 0);
+}
+
+CASE(a_process_with_a_failed_service_prefers_not_to_lead_the_others)
+{
+    start(BRAVO, (struct program){0});
+    settle();
+    w.members[ALPHA].has_failed_sibling = true;
+    settle();
+    assert_int_equal(w.leader, BRAVO);
+    assert_stands(ALPHA, "executing");
 }
 
 CASE(the_services_of_a_process_pass_each_stage_together)
