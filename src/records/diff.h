@@ -21,8 +21,8 @@ struct zn_tree_diff {
     struct zn_bytes writes; /* of the last entry */
 };
 
-/* Returns the size of all writes. It visits every record, so it may take seconds. Call it before the
- * first entry is taken. */
+/* Returns the size of all writes. It visits every record, so it may take seconds. Call it before
+ * the first entry is taken. */
 uint64_t zn_tree_diff_bytes(const struct zn_tree_diff *diff);
 /* Sets *entry to the next entry, which is valid until the next call. An entry has at most
  * `bytes_max` of writes, unless a single write is longer. Only the LAST entry has an outcome, with

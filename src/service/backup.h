@@ -17,8 +17,8 @@ int zn_backup_begin(struct zn_snapshot_reader *reader, const char *path, struct 
 int zn_backup_apply_tail(const struct zn_snapshot_reader *reader,
                          int (*apply)(void *store, const struct zn_effects *effects), void *store);
 
-/* Like zmqnet_backup_open(), but the path may also be the subdirectory of a log whose replica is not
- * running. The result then has the log's snapshot and all later entries, even uncommitted ones,
+/* Like zmqnet_backup_open(), but the path may also be the subdirectory of a log whose replica is
+ * not running. The result then has the log's snapshot and all later entries, even uncommitted ones,
  * because the replica may commit those when it starts. Changes no file. */
 int zn_backup_open_any(zmqnet_backup **backup, const char *path, struct zmqnet_diag *diag);
 

@@ -11,9 +11,9 @@
  *   driver.c     connects the service core (core/) to a log
  *   rollout_driver.c  the part of the driver that upgrades the service
  *   settings.c   the defaults and the environment variables
+ *   backup.c     loads the records of a backup, or of a replica that is not running
  *   directory.c  the directory of a service, and the peers file of a sole replica
  *   operator.c   sends the requests of the tools to a service
- *   backup.c     loads the records of a backup
  *
  * The functions block, and return 0 or the code of `diag`.
  */

@@ -131,8 +131,8 @@ function warnOfRenames(store, stored, { name, described }) {
     for (const added of tablesOnlyIn(described, stored))
         for (const old of tablesOnlyIn(stored, described).filter(hasRows))
             printError(
-                `${name}.${added} is new, so it starts without data, and the data of ${old} is no ` +
-                    "longer used. If this is a rename, use `storedAs`",
+                `${name}.${added} is new, so it starts without data, and the data of ${old} is ` +
+                    "no longer used. If this is a rename, use `storedAs`",
             );
 }
 

@@ -128,8 +128,9 @@ export function validate(definition, attempt) {
     for (const name of fieldNames) if (!own(fields, name)) fields[name] = attempt.describe(name);
     for (const name of tableNames.filter((name) => !own(fields, name))) {
         printError(
-            `after the migration, the table ${name} has rows, but ${definition.name} does not have ` +
-                "that table. If that is not intended, check the names of the tables in the migration",
+            `after the migration, the table ${name} has rows, but ${definition.name} does not ` +
+                "have that table. If that is not intended, check the names of the tables in the " +
+                "migration",
         );
         fields[name] = attempt.describe(name, true);
     }

@@ -80,8 +80,8 @@ void zn_deploy_fail_index(const struct zn_deploy *deploy, uint32_t id, struct zn
  * changes, so must all members, and all indexes are dropped. */
 void zn_deploy_replace_schema(const struct zn_deploy *deploy, uint32_t version,
                               struct zn_slice schema);
-/* Makes the manifest that of migrated data, on which only the release of `member` may run. The caller has set
- * the indexes and the schema. */
+/* Makes the manifest that of migrated data, on which only the release of `member` may run. The
+ * caller has set the indexes and the schema. */
 void zn_deploy_finish_migration(const struct zn_deploy *deploy, struct zn_slice member);
 
 #endif

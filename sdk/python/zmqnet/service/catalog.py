@@ -56,8 +56,8 @@ def with_manifest(schema: Json, store: Store) -> Json:
 
 
 def announced(schema: Json, name: str, since: int = 0) -> list[list[str]]:
-    """The "queries" or the "services" of each member whose release has at least the version `since`.
-    `schema` comes from with_manifest()."""
+    """The "queries" or the "services" of each member whose release has at least the version
+    `since`. `schema` comes from with_manifest()."""
     members = [member for member in schema["members"].values() if member["version"] >= since]
     infos = [member["info"] for member in members if member.get("info")]
     return [from_text(info.encode()).get(name, []) for info in infos]

@@ -252,7 +252,7 @@ class StoredFields(typing.MutableMapping[str, typing.Any]):
         self._data._delete(key)
         self._data._chain.fields.pop(name, None)  # so that a later release may reuse the name
 
-    def pop(self, name: str, /, *default: typing.Any) -> typing.Any:  # type: ignore[override]
+    def pop(self, name: str, /, *default: typing.Any) -> typing.Any:
         """Also frees the name of a field that no command has written."""
         value = super().pop(name, *default)
         self._data._chain.fields.pop(name, None)
