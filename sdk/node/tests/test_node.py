@@ -95,7 +95,6 @@ CALLS = {
     "raft_save_version": "save",
     "peers_shards": "shards",
     "shard_of": "shardOf",
-    "backup_open": "openBackup",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -170,7 +169,7 @@ LEFT_OUT = {
         "service_close",
         r"service(_options)?\..*",
     ],
-    "openBackup() stands for it": [r"backup\..*"],
+    "openBackup() stands for it": ["backup_open", r"backup\..*"],
     "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
     "the definition of a service, and the context of its calls, stand for it": [
         r"(core_options|function|migration|stored_work|task|timer)\..*",
