@@ -104,6 +104,13 @@ struct zn_group_summary zn_group_summarize(const struct zn_group *group)
 
 /* ---- requests ---- */
 
+void zn_group_owner_changed(struct zn_group *group)
+{
+    zn_group_resume(group);
+    zn_group_request_housekeeping(group);
+    zn_schedule_turn(&group->actor);
+}
+
 void zn_group_request_snapshot(struct zn_group *group)
 {
     atomic_store(&group->wants_snapshot, true);

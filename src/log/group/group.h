@@ -280,6 +280,9 @@ void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status
  * keeps the group from quiescing again for ZN_QUIESCE_US. */
 void zn_group_resume(struct zn_group *group);
 void zn_group_touch(struct zn_group *group);
+/* Tells the group that the owner's `identity` or `is_in_conflict` has a new result. The group acts
+ * on it in its next turn, which this function schedules. */
+void zn_group_owner_changed(struct zn_group *group);
 /* Implements zmqnet_raft_snapshot(). Any thread may call it. */
 void zn_group_request_snapshot(struct zn_group *group);
 /* Starts to transfer leadership to another member (Raft dissertation, 3.10). Returns whether a

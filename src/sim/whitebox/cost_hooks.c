@@ -8,6 +8,8 @@
  *   3  Changes of leader: a follower proposes a command once in each term. It repeats a proposal
  *      only after a refusal, and a refusal because of an old term does not count.
  *   4  A fast and idle link: no message takes a noticeable part of TCP's `ack_delay_ms`.
+ *
+ * In every plan, it also checks that no routine turn skips housekeeping that a shard needs at once.
  */
 #include "sim/whitebox/cost_hooks.h"
 
@@ -18,6 +20,7 @@
 #include "log/actor/actor.h"
 #include "log/calls/proposals.h"
 #include "log/group/driver.h"
+#include "log/group/internal.h"
 #include "mesh/wire/limits.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
@@ -102,10 +105,21 @@ uint8_t *__wrap_zn_node_post(zmqnet_node *node, int peer, size_t n)
     return __real_zn_node_post(node, peer, n);
 }
 
+/* The log has already reported its conflict, so the shard must not accept another call. */
+static void check_routine_turn(const struct zn_group *group)
+{
+    const struct zn_group_owner *owner = &group->owner;
+    if (owner->is_in_conflict && owner->is_in_conflict(group->actor.handle) &&
+        !group->bootstrap.is_in_conflict)
+        SIM_FAIL(READINESS, NULL, "a shard accepts calls, although its log reports a conflict");
+}
+
 SIM_WRAP(zn_driver_turn);
 enum zn_turn_kind __wrap_zn_driver_turn(struct zn_group *group)
 {
     enum zn_turn_kind kind = __real_zn_driver_turn(group);
+    if (kind == ZN_TURN_ROUTINE)
+        check_routine_turn(group);
     if (is_counting()) {
         costs.turns_n++;
         costs.full_turns_n += kind == ZN_TURN_FULL;

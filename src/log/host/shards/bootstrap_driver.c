@@ -244,10 +244,8 @@ static void judge(struct zn_shards *shards)
         return;
     zn_bootstrap_report_conflict(&shards->actor, rules);
     shards->calls.view.state_error = rules->is_in_conflict ? ZMQNET_ECONFLICT : 0;
-    ZN_BITMAP_EACH (number, &shards->log->hosted) {
-        zn_group_resume(shards->log->groups[number]->group);
-        zn_schedule_turn(shards->log->groups[number]->actor);
-    }
+    ZN_BITMAP_EACH (number, &shards->log->hosted)
+        zn_group_owner_changed(shards->log->groups[number]->group);
 }
 
 static void check_identity(struct zn_shards *shards)

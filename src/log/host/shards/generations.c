@@ -23,10 +23,8 @@ void zn_generations_raise(struct zn_shards *shards, int number, uint64_t generat
     generations->highest[number] = generation;
     shards->map.has_changed = true;
     const struct zn_shard *shard = zn_shards_at(shards, number);
-    if (!shard)
-        return;
-    zn_group_resume(shard->handle.group);
-    zn_schedule_turn(shard->handle.actor);
+    if (shard)
+        zn_group_owner_changed(shard->handle.group);
 }
 
 struct zn_reader zn_generations_encode(const struct zn_shards *shards, uint8_t *data)
