@@ -13,7 +13,7 @@
  *      group is stopping.
  *   4. zn_group_request_housekeeping() was called. That happens for each message and each
  *      completion of the log store that is not part of replication, and for each change of a
- *      connection, of the peers file, or of the owner's verdict on the log's identity.
+ *      connection or of the peers file. zn_group_owner_changed() also calls it.
  *
  * So if you add work to the housekeeping and forget rules 2 to 4, that work is late by about a
  * heartbeat interval at most. Safety must never depend on the housekeeping being prompt.

@@ -9,7 +9,8 @@
  *      only after a refusal, and a refusal because of an old term does not count.
  *   4  A fast and idle link: no message takes a noticeable part of TCP's `ack_delay_ms`.
  *
- * In every plan, it also checks that no routine turn skips housekeeping that a shard needs at once.
+ * The hook that counts turns has one more check, which runs in every plan: after a routine turn, a
+ * shard must know that its log is in conflict with an unrelated log.
  */
 #include "sim/whitebox/cost_hooks.h"
 
