@@ -152,6 +152,8 @@ struct sim_host_log {
         uint64_t polled_us;          /* time of the last poll that found a Raft instance */
         bool has_loaded;             /* `load` has been called */
         bool is_wal_full, is_short_of_space; /* as the last polled status reported */
+        /* When the WAL last started to wait at the reserve for compaction, or 0. */
+        uint64_t wal_blocked_us;
         /* The replica's snapshot is damaged, as last seen by the hooks in whitebox/. */
         bool has_damaged_snapshot;
         /* Shards that wait for disk space, from the last poll of the sharded log's status. */

@@ -17,6 +17,7 @@ static void failed(struct zn_directory *dir, enum zn_logstore_work work,
                    const struct zn_fault *fault)
 {
     dir->appender.last_error = fault->error;
+    dir->appender.was_error_reported = fault->error != 0;
     zn_jobs_track_wal(dir, work, fault->code, fault);
 }
 
@@ -31,17 +32,32 @@ static int preallocate(struct zn_datadir *files, struct zn_wal_job *job)
     return rc;
 }
 
+/* A follower that catches up can write faster than it compacts, so its WAL reaches the reserve.
+ * That is reported only if it lasts, because compaction usually makes room within a moment. */
+static bool waits_for_compaction(const struct zn_directory *dir)
+{
+    return dir->appender.preallocation.plan.is_at_reserve &&
+           dir->now_us < dir->appender.full_since_us + ZN_SHORTAGE_US;
+}
+
 static void preallocated(struct zn_directory *dir, struct zn_wal_job *job)
 {
-    dir->appender.is_preallocating = false;
+    struct zn_appender *appender = &dir->appender;
+    struct zn_backoff *backoff = &dir->backoffs[ZN_WORK_PREALLOCATION];
+    appender->is_preallocating = false;
+    if (!dir->wal.is_full)
+        appender->full_since_us = dir->now_us;
     dir->wal.is_full = job->rc != 0 && zn_fault_is_full_disk(&job->fault);
     dir->compactor.is_due |= dir->wal.is_full;
-    if (job->rc != 0) {
+    if (job->rc == 0) {
+        *backoff = (struct zn_backoff){0};
+        zn_wal_preallocated(&dir->wal, &appender->preallocation.plan);
+    } else if (waits_for_compaction(dir)) {
+        appender->last_error = job->fault.error;
+        zn_backoff_begin(backoff, dir->now_us);
+    } else {
         failed(dir, ZN_WORK_PREALLOCATION, &job->fault);
-        return;
     }
-    dir->backoffs[ZN_WORK_PREALLOCATION] = (struct zn_backoff){0};
-    zn_wal_preallocated(&dir->wal, &dir->appender.preallocation.plan);
 }
 
 static void preallocate_if_due(struct zn_directory *dir)
@@ -244,7 +260,7 @@ static int record_written(const struct zn_record *record, void *arg)
 static void finish_write(struct zn_directory *dir)
 {
     struct zn_appender *appender = &dir->appender;
-    bool works_again = appender->was_too_slow && appender->last_error == 0;
+    bool works_again = appender->was_too_slow && !appender->was_error_reported;
     appender->state = ZN_APPENDER_IDLE;
     appender->was_too_slow = false;
     if (appender->write.error != 0) {
@@ -257,9 +273,10 @@ static void finish_write(struct zn_directory *dir)
     ZN_SOMETIMES(dir->backoffs[ZN_WORK_APPEND].is_failing,
                  "a record is written again after a failure");
     dir->backoffs[ZN_WORK_APPEND] = (struct zn_backoff){0};
-    if (appender->last_error != 0 && !dir->backoffs[ZN_WORK_PREALLOCATION].is_failing) {
+    if (!dir->backoffs[ZN_WORK_PREALLOCATION].is_failing && !dir->wal.is_full) {
+        works_again |= appender->was_error_reported;
+        appender->was_error_reported = false;
         appender->last_error = 0;
-        works_again = true;
     }
     if (works_again)
         zn_jobs_broadcast(

@@ -24,6 +24,8 @@
 #define ZN_ABANDON_TRIES 60
 /* A record that has waited this long for the disk is reported. */
 #define ZN_SLOW_WRITE_US (5 * ZN_SECOND)
+/* A lack of room is reported only if compaction has not ended it within this time. */
+#define ZN_SHORTAGE_US (3 * ZN_SECOND)
 /* The capacity of a log store's completion queue. The queue must hold the completions of one turn,
  * plus the completions that handling them causes. */
 #define ZN_LOGSTORE_COMPLETIONS_MAX 16

@@ -9,14 +9,10 @@
 
 #include "base/limits.h"
 #include "base/simulation.h"
-#include "base/units.h"
 #include "disk/driver/internal.h"
 #include "disk/driver/limits.h"
 #include "disk/files/limits.h"
 #include "raft/limits.h"
-
-/* A shortage is reported only if compaction has not ended it within this time. */
-#define SHORTAGE_US (3 * ZN_SECOND)
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
@@ -245,7 +241,8 @@ bool zn_logstore_is_short_of_space(const struct zn_logstore *store)
 
 static bool is_out_of_room(const struct zn_directory *dir)
 {
-    return dir->space.short_since_us != 0 && dir->now_us >= dir->space.short_since_us + SHORTAGE_US;
+    return dir->space.short_since_us != 0 &&
+           dir->now_us >= dir->space.short_since_us + ZN_SHORTAGE_US;
 }
 
 bool zn_logstore_is_out_of_room(const struct zn_logstore *store)

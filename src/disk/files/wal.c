@@ -566,7 +566,8 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
 {
     struct zn_open_segment *made = &plan->made;
     const struct zn_datafile file = zn_datafile_segment(made->segment.number);
-    if (plan->exceeds_limit || would_take_reserve(dir, plan)) {
+    plan->is_at_reserve = plan->exceeds_limit || would_take_reserve(dir, plan);
+    if (plan->is_at_reserve) {
         ZN_SOMETIMES(plan->exceeds_limit, "the WAL leaves room for snapshots");
         ZN_SOMETIMES(!plan->exceeds_limit, "the WAL leaves room for moves");
         zn_fault_io(fault, file.name, ENOSPC);

@@ -138,6 +138,7 @@ struct zn_preallocation {
     uint64_t reserve_bytes; /* this much of the disk must stay free */
     bool exceeds_limit;     /* the segment would take the WAL beyond `used_bytes_max` */
     uint64_t free_bytes;    /* result: the free space of the disk after the step */
+    bool is_at_reserve;     /* result: the step was refused, because it would take the reserve */
 };
 
 /* Returns whether another preallocation step is due, given that a batch of `batch_bytes` is waiting

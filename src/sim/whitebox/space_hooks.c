@@ -2,16 +2,22 @@
 /*
  * The library only estimates the size of the next snapshot, but the simulator knows the state. So
  * a budget that promises too much fails at once, and not only in the rare run that fills the disk.
+ *
+ * The hooks also check that a replica lets compaction work before it reports a full disk.
  */
 #include <inttypes.h>
+#include <stddef.h>
 
 #include "base/limits.h"
 #include "disk/driver/internal.h"
 #include "log/group/internal.h"
 #include "log/host/log.h"
+#include "os/clock.h"
 #include "raft/internal.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+
+#define COMPACTION_GRACE_US (2 * ZN_SECOND)
 
 /* Returns a lower bound of the next snapshot's size. It is 0 while the state is ahead of the WAL,
  * because the budget hears of an entry only when the entry is written. */
@@ -47,4 +53,38 @@ void __wrap_zn_space_divide(struct zn_directory *dir)
     for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
         if (zn_log_slot_running_store(slot))
             check_room(dir, &host->logs[sim_log_named(slot->name)]);
+}
+
+SIM_WRAP(zn_wal_plan_segment);
+bool __wrap_zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes,
+                                struct zn_preallocation *plan)
+{
+    bool is_due = __real_zn_wal_plan_segment(wal, batch_bytes, plan);
+    if (!is_due || wal->is_full)
+        return is_due;
+    const struct zn_directory *dir = (void *)((char *)wal - offsetof(struct zn_directory, wal));
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (zn_log_slot_running_store(slot))
+            sim_this_host()->logs[sim_log_named(slot->name)].now.wal_blocked_us =
+                plan->exceeds_limit ? zn_clock_us() : 0;
+    return true;
+}
+
+/* A follower that catches up may write faster than it compacts. Its WAL then waits at the reserve
+ * for a moment, and nobody needs to free any space. */
+SIM_WRAP(zn_jobs_track_wal);
+void __wrap_zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int rc,
+                              const struct zn_fault *fault)
+{
+    __real_zn_jobs_track_wal(dir, work, rc, fault);
+    if (work != ZN_WORK_PREALLOCATION || rc == 0 || !dir->appender.preallocation.plan.exceeds_limit)
+        return;
+    const struct sim_host *host = sim_this_host();
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        if (!zn_log_slot_running_store(slot))
+            continue;
+        uint64_t blocked_us = host->logs[sim_log_named(slot->name)].now.wal_blocked_us;
+        if (blocked_us != 0 && zn_clock_us() < blocked_us + COMPACTION_GRACE_US)
+            SIM_FAIL(FALSE_ALARM, host, "reports a full disk before compaction has had its time");
+    }
 }

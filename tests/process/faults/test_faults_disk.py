@@ -172,7 +172,7 @@ def test_a_leader_with_a_failing_disk_transfers_leadership(sick):
 
 @pytest.mark.needs("loop devices")
 def test_compaction_keeps_a_small_disk_from_filling():
-    """Compaction runs early enough that the WAL never fills the disk."""
+    """Compaction keeps the WAL from filling the disk. A follower that waits for its compaction reports no error."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
         bravo = log.spawn_zmqnet("serve", "-n", "bravo", "--data", disk / "data")
