@@ -316,6 +316,11 @@ struct zn_snapshot_files {
     uint64_t oldest_moved;  /* the oldest file of moved records that the last compaction kept */
     unsigned compactions_n; /* the number of compaction jobs that have not ended */
 
+    /* The highest index among the transfers that may have left a file or a reservation; or 0. */
+    uint64_t incoming_index;
+    bool is_deleting_incoming;
+    struct zn_file_job incoming_deletion;
+
     bool is_discarding;
     struct zn_file_job discard;
     struct zn_take_job { /* creates the snapshot file, and later publishes it */

@@ -140,8 +140,9 @@ struct zn_recovered {
     struct zn_raft_snapshot snapshot; /* index 0: none */
     struct zn_program snapshot_program;
     struct zn_identity snapshot_identity;
-    bool is_snapshot_full; /* the snapshot contains the program's state */
-    uint64_t loss_epoch;   /* as in the metadata */
+    bool is_snapshot_full;   /* the snapshot contains the program's state */
+    uint64_t loss_epoch;     /* as in the metadata */
+    uint64_t incoming_index; /* the index of a partly received snapshot; 0: there is none */
 };
 
 struct zn_logstore_completion {
@@ -403,10 +404,13 @@ void zn_logstore_publish_snapshot(struct zn_logstore *store,
                                   const struct zn_raft_snapshot *snapshot, bool is_backup,
                                   int error);
 
-/* Reserves disk space for a snapshot from the leader. Call it before writing each chunk, with the
- * length that is still to come. Returns false if the disk has no room for that now, and then the
- * chunk must be dropped. */
-bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes);
+/* Reserves disk space for the leader's snapshot with this index. Call it before writing each chunk,
+ * with the length that is still to come. Returns false if the disk has no room for that now, and
+ * then the chunk must be dropped. */
+bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t index, uint64_t bytes);
+/* Deletes a partly received snapshot, and releases its reservation, if the commit index has reached
+ * that snapshot. This happens when a new leader sends entries instead. There is no completion. */
+void zn_logstore_delete_obsolete_incoming(struct zn_logstore *store, uint64_t commit_index);
 /* Copies a chunk from the leader, and writes it. If the write fails, the installation fails later.
  * If memory is short, returns false, and there is no completion. */
 bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const void *data,

@@ -203,6 +203,7 @@ static int load(struct zn_logdir *files, struct zn_recovery_job *job)
             .loss_epoch = metadata->loss_epoch,
         };
         const struct zn_raft_partial_snapshot incoming = zn_snapshot_resume(files);
+        job->recovered.incoming_index = incoming.snapshot.index;
         if (reader->begin(metadata, &snapshot, &incoming, reader->records.arg) != 0)
             rc = zn_fault_io(fault, "", ENOMEM);
     }
@@ -283,6 +284,7 @@ static void adopt_log(struct zn_logstore *store)
     store->snapshots.oldest_moved = job->moved_first;
     store->opener.has_quarantine = job->has_quarantine;
     zn_logstore_adopt_snapshot(store, &job->recovered.snapshot);
+    store->snapshots.incoming_index = job->recovered.incoming_index;
     zn_history_free(&job->in_wal);
     if (!slot)
         return;

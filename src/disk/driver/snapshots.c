@@ -184,6 +184,34 @@ bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const v
     return true;
 }
 
+static int delete_incoming(struct zn_logdir *files, struct zn_file_job *job)
+{
+    (void)job;
+    zn_snapshot_delete_incoming(files);
+    zn_logdir_measure(files);
+    return 0;
+}
+
+static void incoming_deleted(struct zn_logstore *store, struct zn_file_job *job)
+{
+    (void)job;
+    store->snapshots.is_deleting_incoming = false;
+    if (store->snapshots.incoming_index == 0) /* otherwise a new transfer has the reservation */
+        zn_space_release(store, &store->space.incoming);
+}
+
+void zn_logstore_delete_obsolete_incoming(struct zn_logstore *store, uint64_t commit_index)
+{
+    struct zn_snapshot_files *snapshots = &store->snapshots;
+    if (snapshots->incoming_index == 0 || snapshots->incoming_index > commit_index ||
+        snapshots->is_deleting_incoming)
+        return;
+    ZN_SOMETIMES(true, "entries overtake a partly received snapshot");
+    snapshots->incoming_index = 0;
+    snapshots->is_deleting_incoming = true;
+    zn_jobs_submit(store, &snapshots->incoming_deletion, delete_incoming, incoming_deleted);
+}
+
 static int install(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_install_job *job = (struct zn_install_job *)file_job;
@@ -200,6 +228,7 @@ static void installed(struct zn_logstore *store, struct zn_file_job *job)
         zn_make_room(store->dir, &job->fault);
     if (job->rc == 0)
         note_growth(store, store->snapshots.install.snapshot.bytes, store->snapshots.latest_bytes);
+    store->snapshots.incoming_index = 0;
     zn_space_release(store, &store->space.incoming);
     zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;

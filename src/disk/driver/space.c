@@ -125,7 +125,7 @@ static bool fits_at_all(const struct zn_logstore *store, uint64_t bytes)
     return fits_in_reserve || bytes <= dir->space.budget.snapshots_bytes_max + wal.recyclable_bytes;
 }
 
-bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes)
+bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t index, uint64_t bytes)
 {
     struct zn_directory *dir = store->dir;
     struct zn_reservation *incoming = &store->space.incoming;
@@ -143,6 +143,7 @@ bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes)
             return false;
         reserve(dir, incoming, bytes);
     }
+    store->snapshots.incoming_index = larger(store->snapshots.incoming_index, index);
     incoming->until_us =
         dir->now_us + ZN_SNAPSHOT_SLOW_US; /* the leader may give up the transfer */
     return true;

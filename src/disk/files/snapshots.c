@@ -208,6 +208,8 @@ void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chu
     zn_fs_close(&fd);
 }
 
+void zn_snapshot_delete_incoming(struct zn_logdir *log) { zn_fs_unlink(log->fd, incoming.name); }
+
 int zn_snapshot_install(struct zn_logdir *log, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command **configuration, struct zn_fault *fault)
 {

@@ -45,6 +45,8 @@ int zn_snapshot_discard(struct zn_logdir *log, struct zn_fault *fault);
 /* Writes a chunk of the incoming snapshot. Chunks must arrive in order, and offset 0 starts a new
  * file. A failure is reported later, by zn_snapshot_install(). */
 void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes);
+/* Deletes the partly received file. If that fails, a later transfer or start deletes it. */
+void zn_snapshot_delete_incoming(struct zn_logdir *log);
 /* Verifies and validates the received file, and then gives it its final name. A damaged file is
  * deleted. If `configuration` is not NULL, *configuration may be set to a reference that the caller
  * must drop. */

@@ -92,7 +92,8 @@ void zn_snapshot_transfer_drop_chunk_unless_room(struct zn_group *group,
 {
     bool is_wanted = m->chunk_bytes > 0 && m->offset < m->total_bytes &&
                      m->last_index > zn_raft_commit_index(group->raft);
-    if (!is_wanted || zn_logstore_reserve_incoming(group->store, m->total_bytes - m->offset))
+    if (!is_wanted ||
+        zn_logstore_reserve_incoming(group->store, m->last_index, m->total_bytes - m->offset))
         return;
     m->chunk_bytes = 0;
     /* An empty first chunk empties the file, which an abandoned transfer may have filled. */
@@ -158,6 +159,7 @@ void zn_snapshot_transfer_installed(struct zn_group *group,
 
 void zn_snapshot_transfer_tick(struct zn_group *group)
 {
+    zn_logstore_delete_obsolete_incoming(group->store, zn_raft_commit_index(group->raft));
     if (!group->snapshot_transfer.has_failed ||
         zn_logstore_backs_off(group->store, ZN_WORK_INSTALL, group->actor.now_us))
         return;

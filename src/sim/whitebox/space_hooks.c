@@ -3,17 +3,21 @@
  * The library only estimates the size of the next snapshot, but the simulator knows the state. So
  * a budget that promises too much fails at once, and not only in the rare run that fills the disk.
  *
- * The hooks also check that a replica lets compaction work before it reports a full disk.
+ * The hooks also check that a replica lets compaction work before it reports a full disk, and that
+ * it deletes a partly received snapshot that it no longer needs.
  */
 #include <inttypes.h>
 #include <stddef.h>
 
 #include "base/limits.h"
 #include "disk/driver/internal.h"
+#include "disk/files/snapshots.h"
 #include "log/group/internal.h"
 #include "log/host/log.h"
 #include "os/clock.h"
 #include "raft/internal.h"
+#include "sim/kernel/disk.h"
+#include "sim/kernel/fs.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 
@@ -87,4 +91,31 @@ void __wrap_zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work wo
         if (blocked_us != 0 && zn_clock_us() < blocked_us + COMPACTION_GRACE_US)
             SIM_FAIL(FALSE_ALARM, host, "reports a full disk before compaction has had its time");
     }
+}
+
+/* Returns the index of the partly received snapshot, or UINT64_MAX if there is none. */
+static uint64_t incoming_index(const struct zn_logdir *log)
+{
+    const struct sim_inode *file = sim_directory_find(sim_fs_inode(log->fd), ZN_INCOMING_NAME);
+    uint8_t data[ZN_SNAPSHOT_HEADER_BYTES];
+    struct zn_snapshot_header header;
+    struct zn_fault fault;
+    if (!file || sim_file_read(file, data, sizeof data, 0) < sizeof data ||
+        zn_snapshot_header_decode(data, sizeof data, &header, ZN_INCOMING_NAME, &fault) != 0)
+        return UINT64_MAX;
+    return header.of.index;
+}
+
+/* An injected error may have prevented the deletion. The next start then deletes the file. */
+SIM_WRAP(zn_snapshot_publish);
+int __wrap_zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose, int error,
+                               struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
+{
+    int rc = __real_zn_snapshot_publish(log, purpose, error, snapshot, fault);
+    const uint64_t *until_us = sim_this_machine()->faults.until_us;
+    bool may_have_failed =
+        until_us[SIM_FAULT_WRITE_ERRORS] != 0 || until_us[SIM_FAULT_NO_DESCRIPTORS] != 0;
+    if (rc == 0 && !may_have_failed && incoming_index(log) <= snapshot->index)
+        SIM_FAIL(RESOURCES, sim_this_host(), "keeps a partly received snapshot that is obsolete");
+    return rc;
 }
