@@ -209,9 +209,14 @@ void sim_recipe_outvote_compacted_leader(struct sim_host *host)
     sim_command_backup(host, 0, true); /* for a snapshot, with which its next start begins */
     for (bool leads = false; !leads; sim_command_status(host, &leads)) {
         sim_for_each_replica(sim_service_kill);
-        SIM_EACH_REPLICA (other)
-            if (other != absent && other->listing.listed)
-                sim_service_start(other);
+        /* After simultaneous starts, the fastest clock would win every election. The opponent
+         * would then compact its WAL before `host` leads. */
+        SIM_EACH_REPLICA (other) {
+            if (other == absent || !other->listing.listed)
+                continue;
+            sim_sleep(sim_random_below(ZN_SECOND));
+            sim_service_start(other);
+        }
         sim_sleep(SIM_SETTLE_US);
     }
     sim_service_start(absent);
