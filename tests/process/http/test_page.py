@@ -88,7 +88,7 @@ def test_a_dead_replica_does_not_follow():
                 20,
                 "the leader is listed",
             )
-            assert "appends" in text("#rates")
+            wait_until(lambda: "appends" in text("#rates"), 20, "the rates are shown")
             heads = page.run(
                 "return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)"
             )
@@ -159,7 +159,7 @@ def test_a_service_refuses_a_message_and_answers_an_append():
                 wait_until(
                     lambda: re.search(
                         expected,
-                        page.run("return document.querySelector('.receipt').innerText"),
+                        page.run("return document.querySelector('.receipt')?.innerText ?? ''"),
                         re.S,
                     ),
                     20,

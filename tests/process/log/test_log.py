@@ -117,8 +117,9 @@ def test_status_shows_the_leader_and_the_progress_of_each_replica():
 
             def shows_all():
                 last = web.get("alpha", "/status").json["logs"][0]["last_index"]
-                rows = page.run("return document.querySelector('#log-members-0').innerText")
-                return rows.count(f"\t{last}\t0") == 3
+                rows = page.run("return document.querySelector('#log-members-0')?.innerText")
+                # The table does not exist until the page has received its first status.
+                return rows is not None and rows.count(f"\t{last}\t0") == 3
 
             wait_until(shows_all, 20, "the page shows all three")
             assert page.complaints() == []
