@@ -33,7 +33,7 @@ static int preallocate(struct zn_datadir *files, struct zn_wal_job *job)
 }
 
 /* A follower that catches up can write faster than it compacts, so its WAL reaches the reserve.
- * That is reported only if it lasts, because compaction usually makes room within a moment. */
+ * The wait is reported only if it lasts, because compaction usually makes room within a moment. */
 static bool waits_for_compaction(const struct zn_directory *dir)
 {
     return dir->appender.preallocation.plan.is_at_reserve &&
@@ -273,6 +273,7 @@ static void finish_write(struct zn_directory *dir)
     ZN_SOMETIMES(dir->backoffs[ZN_WORK_APPEND].is_failing,
                  "a record is written again after a failure");
     dir->backoffs[ZN_WORK_APPEND] = (struct zn_backoff){0};
+    /* A write to the current segment does not prove that the next segment can be created. */
     if (!dir->backoffs[ZN_WORK_PREALLOCATION].is_failing && !dir->wal.is_full) {
         works_again |= appender->was_error_reported;
         appender->was_error_reported = false;

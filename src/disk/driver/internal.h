@@ -414,7 +414,7 @@ struct zn_appender {
     uint64_t batch_us; /* when the batch started to wait for the disk */
     /* The errno of a failed write or preallocation. It is reset to 0 when the disk works again. */
     int last_error;
-    bool was_error_reported; /* an error was reported, and its end has not been reported yet */
+    bool was_error_reported; /* `last_error` is set, and a failure was reported */
     bool was_too_slow;       /* the disk was too slow, and the delay was reported */
     uint64_t full_since_us;  /* while `wal.is_full`: when the preallocation first failed */
 

@@ -3,8 +3,11 @@
  * The library only estimates the size of the next snapshot, but the simulator knows the state. So
  * a budget that promises too much fails at once, and not only in the rare run that fills the disk.
  *
- * The hooks also check that a replica lets compaction work before it reports a full disk, and that
- * it deletes a partly received snapshot that it no longer needs.
+ * The hooks check three more rules:
+ *
+ *   1  A replica does not log a short wait for compaction as a full disk.
+ *   2  A replica logs a WAL that stays full.
+ *   3  A replica deletes a partly received snapshot that it no longer needs.
  */
 #include <inttypes.h>
 #include <stddef.h>
@@ -21,7 +24,8 @@
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 
-#define COMPACTION_GRACE_US (2 * ZN_SECOND)
+#define COMPACTION_GRACE_US (2 * ZN_SECOND) /* rule 1 */
+#define SILENCE_US_MAX (5 * ZN_SECOND)      /* rule 2 */
 
 /* Returns a lower bound of the next snapshot's size. It is 0 while the state is ahead of the WAL,
  * because the budget hears of an entry only when the entry is written. */
@@ -59,14 +63,25 @@ void __wrap_zn_space_divide(struct zn_directory *dir)
             check_room(dir, &host->logs[sim_log_named(slot->name)]);
 }
 
+/* Rule 2. The end of the back-off shows when the preallocation last failed. */
+static void check_that_full_wal_is_logged(const struct zn_directory *dir)
+{
+    const struct zn_backoff *backoff = &dir->backoffs[ZN_WORK_PREALLOCATION];
+    bool has_lasted = backoff->until_us > dir->appender.full_since_us + SILENCE_US_MAX;
+    if (dir->wal.is_full && has_lasted && !backoff->is_failing)
+        SIM_FAIL(RESOURCES, sim_this_host(), "has a WAL that stays full, and logs no error");
+}
+
+/* Also notes when the WAL starts to wait at the reserve, for rule 1. */
 SIM_WRAP(zn_wal_plan_segment);
 bool __wrap_zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes,
                                 struct zn_preallocation *plan)
 {
+    const struct zn_directory *dir = (void *)((char *)wal - offsetof(struct zn_directory, wal));
+    check_that_full_wal_is_logged(dir);
     bool is_due = __real_zn_wal_plan_segment(wal, batch_bytes, plan);
     if (!is_due || wal->is_full)
         return is_due;
-    const struct zn_directory *dir = (void *)((char *)wal - offsetof(struct zn_directory, wal));
     for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
         if (zn_log_slot_running_store(slot))
             sim_this_host()->logs[sim_log_named(slot->name)].now.wal_blocked_us =
@@ -74,8 +89,8 @@ bool __wrap_zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes,
     return true;
 }
 
-/* A follower that catches up may write faster than it compacts. Its WAL then waits at the reserve
- * for a moment, and nobody needs to free any space. */
+/* Rule 1. A follower that catches up may write faster than it compacts. Its WAL then waits at the
+ * reserve for a moment, and nobody needs to free any space. */
 SIM_WRAP(zn_jobs_track_wal);
 void __wrap_zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int rc,
                               const struct zn_fault *fault)
@@ -106,7 +121,7 @@ static uint64_t incoming_index(const struct zn_logdir *log)
     return header.of.index;
 }
 
-/* An injected error may have prevented the deletion. The next start then deletes the file. */
+/* Rule 3. An injected error may prevent the deletion. The next start then deletes the file. */
 SIM_WRAP(zn_snapshot_publish);
 int __wrap_zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose, int error,
                                struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
