@@ -67,7 +67,7 @@ summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found(), 'sqlite'
 public_inc = include_directories('include')
 public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_txn.h',
                        'include/zmqnet_service.h', 'include/zmqnet_health.h',
-                       'include/zmqnet_test.h')
+                       'include/zmqnet_cluster.h', 'include/zmqnet_test.h')
 if microhttpd_dep.found()
   public_headers += files('include/zmqnet_http.h')
 endif

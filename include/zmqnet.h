@@ -114,7 +114,10 @@ extern "C" {
     X(EUNCHANGED, -29, "the answer to a blocking query has not changed")                           \
     X(ENOSPACE, -30, "the record store is at its size limit, so nothing was changed")              \
     X(EABORTED, -31, "the transaction failed, so nothing was changed")                             \
-    X(ECONFLICT, -32, "the log refuses calls, because another replica has an unrelated log")
+    X(ECONFLICT, -32, "the log refuses calls, because another replica has an unrelated log")       \
+    X(ECLUSTER, -33, "the machine is joining a cluster, is recovering, or has left its cluster")   \
+    X(EREOPEN, -34, "the machine's data was replaced, so its node must be opened again")           \
+    X(EHASDATA, -35, "the machine has data, which a join would set aside")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,
@@ -1402,6 +1405,11 @@ typedef struct zmqnet_status {
     size_t steps_n; /* the steps are sorted newest first */
     const struct zmqnet_step *ZMQNET_PRIVATE(steps);
     uint64_t steps_age_us; /* the replica remembers every step that is more recent than this */
+
+    /* What a machine of a managed cluster (zmqnet_cluster.h) reports about its membership: an enum
+     * zmqnet_problem_code (zmqnet_health.h) and its details, or 0 and "". */
+    uint32_t cluster_problem_code;
+    const char *cluster_problem;
 } zmqnet_status;
 
 /* Get the i-th peer, counter, report, log or step of a status.

@@ -43,6 +43,7 @@ enum zmqnet_verdict {
 #define ZMQNET_PROBLEMS(X)                                                                         \
     /* Why writes have stopped. A log has at most one of these. */                                 \
     X(NO_ANSWER, 1, "no_answer", UNAVAILABLE)                                                      \
+    X(FENCED, 53, "fenced", UNAVAILABLE)                                                           \
     X(CONFLICT, 2, "conflict", UNAVAILABLE)                                                        \
     X(NOT_SET_UP, 3, "not_set_up", UNAVAILABLE)                                                    \
     X(MAJORITY_LOST, 4, "majority_lost", UNAVAILABLE)                                              \
@@ -56,6 +57,7 @@ enum zmqnet_verdict {
     X(SHARDS_UNAVAILABLE, 10, "shards_unavailable", UNAVAILABLE)                                   \
     /* The data is at risk. */                                                                     \
     X(ONE_COPY, 11, "one_copy", DEGRADED)                                                          \
+    X(SPLIT_CLUSTER, 54, "split_cluster", DEGRADED)                                                \
     X(UNRELATED_DATA, 12, "unrelated_data", DEGRADED)                                              \
     X(DIVERGED, 13, "diverged", DEGRADED)                                                          \
     X(REPLAY_DIVERGED, 14, "replay_diverged", DEGRADED)                                            \
@@ -97,6 +99,7 @@ enum zmqnet_verdict {
     X(CHANGING, 40, "changing", DEGRADED)                                                          \
     X(STARTING, 41, "starting", DEGRADED)                                                          \
     /* These may be intended. */                                                                   \
+    X(NO_FAILOVER, 55, "no_failover", HEALTHY)                                                     \
     X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                       \
     X(UPGRADE_PENDING, 43, "upgrade_pending", HEALTHY)                                             \
     X(WORK_WAITING, 47, "work_waiting", HEALTHY)

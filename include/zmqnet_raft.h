@@ -225,7 +225,7 @@ struct zmqnet_backup_schedule {
     uint32_t keep;       /* the number of backups to keep, at most 1000; 0 selects 7 */
 };
 
-/* The options of a log. `data_dir` is always required.
+/* The options of a log. `data_dir` is required, except in a managed cluster (zmqnet_cluster.h).
  *
  * - A service must set `execute`, and may set `records_bytes_max`.
  *
@@ -649,6 +649,7 @@ typedef struct zmqnet_result {
      * EDIVERGED   the replica's state has diverged, or its replay did not reproduce the results
      *             that it had recorded
      * ECONFLICT   another replica has an unrelated log of the same name
+     * ECLUSTER    the machine is joining a managed cluster, is recovering, or is fenced
      * EAPPLY      the replica has stopped at an entry that it cannot apply, or its `query` returned
      *             ZMQNET_CANNOT_APPLY
      * ENEVERSENT  no replica was reached

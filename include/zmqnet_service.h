@@ -9,12 +9,13 @@
  *     zmqnet_service_close(&service);
  *
  * The defaults, the environment variables and the layout of the directory are the same as for
- * open() in Python and Node.js. Without any of them, the service runs as a single replica, and
- * keeps its data in ./counter.data.
+ * open() in Python and Node.js. Without any of them, the service is a managed cluster of one
+ * machine (zmqnet_cluster.h), and keeps its data in ./counter.data.
  */
 #ifndef ZMQNET_SERVICE_H
 #define ZMQNET_SERVICE_H
 
+#include <zmqnet_cluster.h>
 #include <zmqnet_raft.h>
 
 #ifdef __cplusplus
@@ -138,8 +139,8 @@ struct zmqnet_core_options {
 struct zmqnet_service_options {
     size_t size; /* 0, or sizeof this struct */
     /* The peers file (ZMQNET_PEERS, or else PEERS_PATH). If the replica has a name, the default is
-     * ./peers.json. If there is neither a name nor a peers file, the service runs as a single
-     * replica named "solo", with a loopback port and its own keys. */
+     * ./peers.json, provided that this file exists. Without a peers file, the service is a machine
+     * of a managed cluster. It creates a cluster of one, unless `join` is set. */
     const char *peers;
     /* The options of the node, or NULL. These members have defaults:
      * name       ZMQNET_NAME.
@@ -154,6 +155,10 @@ struct zmqnet_service_options {
      * sharded. While the replica runs tasks, SIGTERM reaches the program a few milliseconds late,
      * because the replica first stores that the tasks did not cause the end of the process. */
     const struct zmqnet_core_options *core;
+    /* As in struct zmqnet_cluster_options. They require a service without a peers file. */
+    const char *join;      /* ZMQNET_JOIN */
+    const char *advertise; /* ZMQNET_ADVERTISE */
+    bool set_aside;        /* ZMQNET_SET_ASIDE=1 also sets it */
 };
 
 /* An open service. Read only. */
@@ -163,6 +168,7 @@ typedef struct zmqnet_service {
     /* The address and the token file for HTTP, or NULL. The HTTP server is a separate library, so
      * the program passes these to zmqnet_http_open() itself, before it runs the service. */
     const char *http, *http_token;
+    const char *dir; /* the absolute path of the directory, for the functions of zmqnet_cluster.h */
 } zmqnet_service;
 
 /* Open a replica and its log, without starting them. Before zmqnet_service_run(), the program may
@@ -179,7 +185,8 @@ typedef struct zmqnet_service {
  *                      ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY and ZMQNET_BACKUPS.
  * options    further options, which are copied. May be NULL.
  * diag       on failure, receives the problem and its remedy. May be NULL.
- * Returns 0, or an error of zmqnet_peers_load(), zmqnet_raft_open_node() or zmqnet_raft_open().
+ * Returns 0, or an error of zmqnet_peers_load(), zmqnet_raft_open_node(), zmqnet_cluster_open() or
+ * zmqnet_raft_open().
  * ZMQNET_ECONFIG also means that the directory contains the data of another service.
  * Any thread, while no thread changes the environment. Blocks while the data directory is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
@@ -193,7 +200,10 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
  * afterwards, so a second SIGTERM ends the process without a clean stop. Until the service is
  * ready, the call logs the summary of the health report as a warning.
  * diag       on failure, receives the problem and its remedy. May be NULL.
- * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_start(), or:
+ * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_start() or
+ * zmqnet_cluster_check(), or:
+ * ZMQNET_EREOPEN  the machine has joined a cluster or recovered. Close the service, and open and
+ *                 run it again
  * ZMQNET_ECLOSED  a fatal event has stopped the log
  * ZMQNET_ECONFIG  the release cannot run on the data, or its migration has failed, and this replica
  *                 is the only voter

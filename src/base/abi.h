@@ -24,7 +24,8 @@
 #define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
 #define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, backups)
 #define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, authority)
-#define ZN_SERVICE_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service_options, core)
+#define ZN_SERVICE_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service_options, set_aside)
+#define ZN_CLUSTER_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_cluster_options, arg)
 
 /* The text of the diagnostic for an invalid struct. It follows the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option requires a newer version of the library"

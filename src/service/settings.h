@@ -12,7 +12,7 @@
  *   rollout_driver.c  the part of the driver that upgrades the service
  *   settings.c   the defaults and the environment variables
  *   backup.c     loads the records of a backup, or of a replica that is not running
- *   directory.c  the directory of a service, and the peers file of a sole replica
+ *   directory.c  the directory of a service
  *   operator.c   sends the requests of the tools to a service
  *
  * The functions block, and return 0 or the code of `diag`.
@@ -34,7 +34,8 @@ struct zn_environment {
 
 /* What the program has passed to open(). NULL and "" select the default. */
 struct zn_service_options {
-    const char *peers, *name, *data_dir, *key, *listen, *http, *http_token;
+    const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *join, *advertise;
+    bool set_aside;
     bool is_client; /* the process does not want to run the replica */
     const struct zn_service_names *services;
 };
@@ -44,8 +45,13 @@ struct zn_service_options {
 struct zn_service_settings {
     char peers[PATH_MAX], name[PATH_MAX], dir[PATH_MAX], key[PATH_MAX];
     char listen[PATH_MAX], http[PATH_MAX], http_token[PATH_MAX];
-    bool is_solo; /* the service has a sole replica, whose peers file is in `dir` */
-    /* A new sole replica is about to start although ./peers.json exists. That is probably a
+    /* There is no peers file. The replica is opened with zmqnet_cluster_open(), and its clients
+     * with zmqnet_cluster_connect(). `name` may then be "", `key` is "", and `peers` is the
+     * directory, which is used only in messages. */
+    bool is_managed;
+    char join[PATH_MAX], advertise[PATH_MAX]; /* for struct zmqnet_cluster_options */
+    bool set_aside;
+    /* A new cluster of one is about to start although ./peers.json exists. That is probably a
      * mistake, so the caller warns. */
     bool ignores_peers;
     /* Calls reach the replica `name` through the socket in `dir`, and the others over the network.
