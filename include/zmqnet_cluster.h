@@ -72,8 +72,8 @@ struct zmqnet_cluster_options {
  *            name    NULL selects the name in `dir`, or else the machine's host name. Only the sole
  *                    machine of a cluster can change its name.
  *            listen  "ADDRESS[:PORT]". Without a port, the machine keeps its last port, or takes
- *                    ZMQNET_CLUSTER_PORT, or else any free port. With NULL, a cluster of one cannot
- *                    be reached from the network, and so cannot invite. Any other machine then
+ *                    ZMQNET_CLUSTER_PORT, or else any free port. With NULL, a new cluster of one
+ *                    cannot be reached from the network, and so cannot invite. Any other machine then
  *                    listens where it did before, or else on all addresses.
  * diag       on failure, receives the problem and its remedy. May be NULL.
  * Returns 0, an error of zmqnet_open() or zmqnet_raft_open(), or:
@@ -114,9 +114,8 @@ enum zmqnet_cluster_state {
  * ZMQNET_ECLOSED   the machine cannot continue, for example because memory has run out
  * any other error  the option `join` has failed with this error of zmqnet_cluster_join()
  * Any thread. Does not block. */
-ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_check(zmqnet_node *node,
-                                                   enum zmqnet_cluster_state *state,
-                                                   struct zmqnet_diag *diag);
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_cluster_check(zmqnet_node *node, enum zmqnet_cluster_state *state, struct zmqnet_diag *diag);
 
 /* Open a client for a process that runs beside a machine, such as a worker of a web server. The
  * client uses the machine's key, and follows all changes of the cluster. It reaches the local

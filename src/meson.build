@@ -37,8 +37,10 @@ layer_table = [
   ['log/host',       ['log/group', 'log/backup'],                  [threads_dep]],
   ['log/api',        ['log/host'],                                 [threads_dep]],
   ['log/admin',      ['log/api'],                                  [threads_dep]],
+  ['cluster/core',   ['mesh/peers'],                               [jansson_dep, sodium_dep]],
+  ['cluster',        ['log/admin', 'cluster/core'],                [jansson_dep, threads_dep]],
   ['service/core',   ['records'],                                  [jansson_dep, sodium_dep]],
-  ['service',        ['log/admin', 'service/core'],                [jansson_dep, threads_dep]],
+  ['service',        ['cluster', 'service/core'],                  [jansson_dep, threads_dep]],
 ]
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
@@ -218,6 +220,7 @@ cli_lib = static_library('cli',
   'tools/cli/verbs/backup.c',
   'tools/cli/verbs/bench.c',
   'tools/cli/verbs/check.c',
+  'tools/cli/verbs/cluster.c',
   'tools/cli/verbs/completion.c',
   'tools/cli/verbs/diff.c',
   'tools/cli/verbs/export.c',

@@ -17,6 +17,14 @@ static inline bool zn_name_allows(char c)
     return is_letter || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
 }
 
+/* The hidden log that stores the document of a managed cluster. No program may use this name. */
+#define ZN_SYSTEM_LOG ".cluster"
+
+static inline bool zn_name_is_system_log(const char *name)
+{
+    return strcmp(name, ZN_SYSTEM_LOG) == 0;
+}
+
 /* Returns whether the name is valid. The empty name is valid. */
 static inline bool zn_name_is_valid(const char *name)
 {

@@ -38,6 +38,9 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
  * An IPv6 address must be in brackets if a port follows. `port` is the default port; if it is 0,
  * the text must contain a port. */
 int zn_address_parse(const char *text, uint16_t port, union zn_address *out);
+/* Lists the addresses of this machine's interfaces that are up, except loopback and link-local
+ * addresses. Returns their number, at most ZN_ADDRESSES_MAX. IPv4 comes first. */
+int zn_address_list_own(union zn_address *out);
 /* Formats the address into `text`, a buffer of ZN_ADDRESS_TEXT_MAX bytes, and returns `text`. */
 const char *zn_address_text(const union zn_address *a, char *text);
 

@@ -19,6 +19,13 @@ static atomic_int handlers_n; /* the handlers that are running in any thread */
 
 const char *zn_program_variable(const char *name) { return getenv(name); }
 
+void zn_program_host_name(char *name, size_t size)
+{
+    if (gethostname(name, size - 1) != 0)
+        name[0] = '\0';
+    name[size - 1] = '\0';
+}
+
 void zn_program_print(const char *line) { (void)!write(STDERR_FILENO, line, strlen(line)); }
 
 /* A child of fork() inherits the handler, but not the pipe. */

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /* What belongs to the program as a whole: its environment, its standard error, and the signals that
- * stop it. Only zmqnet_service.h uses these, because it takes the place of a program's main(). */
+ * stop it. Only zmqnet_service.h and zmqnet_cluster.h use these, because they take over parts of a
+ * program's main(). */
 #ifndef ZN_OS_PROGRAM_H
 #define ZN_OS_PROGRAM_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 /* getenv(). */
 const char *zn_program_variable(const char *name);
+/* gethostname() into a buffer of `size` bytes. The name is "" if it is unknown. */
+void zn_program_host_name(char *name, size_t size);
 /* Writes a line to standard error, with one write(). Errors are ignored. */
 void zn_program_print(const char *line);
 

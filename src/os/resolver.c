@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* The one function of os/address.h that asks the system. */
+/* The functions of os/address.h that ask the system. */
+#include <ifaddrs.h>
+#include <net/if.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,5 +22,33 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
         if (a->ai_family == AF_INET || a->ai_family == AF_INET6)
             memcpy(&out[n++], a->ai_addr, a->ai_addrlen);
     freeaddrinfo(list);
+    return n;
+}
+
+static bool is_reachable(const struct ifaddrs *at, int family)
+{
+    const union zn_address *address = (const union zn_address *)(const void *)at->ifa_addr;
+    if (!address || address->any.sa_family != family)
+        return false;
+    if (!(at->ifa_flags & IFF_UP) || (at->ifa_flags & IFF_LOOPBACK))
+        return false;
+    return family == AF_INET || !IN6_IS_ADDR_LINKLOCAL(&address->v6.sin6_addr);
+}
+
+int zn_address_list_own(union zn_address *out)
+{
+    static const struct {
+        int family;
+        size_t bytes;
+    } families[] = {{AF_INET, sizeof out->v4}, {AF_INET6, sizeof out->v6}};
+    struct ifaddrs *list = NULL;
+    int n = 0;
+    if (getifaddrs(&list) != 0)
+        return 0;
+    for (size_t i = 0; i < 2; i++)
+        for (const struct ifaddrs *at = list; at && n < ZN_ADDRESSES_MAX; at = at->ifa_next)
+            if (is_reachable(at, families[i].family))
+                memcpy(&out[n++], at->ifa_addr, families[i].bytes);
+    freeifaddrs(list);
     return n;
 }

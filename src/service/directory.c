@@ -2,7 +2,6 @@
 #include "service/directory.h"
 
 #include <errno.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,18 +9,10 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "base/shard_name.h"
-#include "os/entropy.h"
 #include "os/file.h"
 #include "os/fs.h"
-#include "os/socket.h"
 
 #define DIRECTORY_NAME_MAX (ZN_NAME_MAX + sizeof ".data")
-/* Below the ephemeral ports, from which a client could connect to itself. */
-#define SOLO_PORT_MIN 10000
-#define SOLO_PORTS_N 10000
-#define PORT_TRIES 100
-#define PEERS_BYTES_MAX (64u << 10)
-#define DRAFT "peers.new"
 
 int zn_service_path(char path[PATH_MAX], const char *dir, const char *name,
                     struct zmqnet_diag *diag)
@@ -195,126 +186,4 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
         "option `program` to \"%s\". To run both services, open them in one call. If %s is no "
         "longer needed, run `zmqnet remove --log-name %s` for the subdirectory `log`",
         unopened, added, unopened, unopened, unopened);
-}
-
-/* ---- a sole replica ---- */
-
-/* Errors other than a taken port are left to the replica, which explains them. */
-static bool is_taken(const char *address_text)
-{
-    union zn_address found[ZN_ADDRESSES_MAX];
-    if (zn_address_parse(address_text, 0, found) == 0)
-        return false;
-    int fd = zn_socket_open(found[0].any.sa_family);
-    if (fd < 0)
-        return false;
-    zn_socket_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    bool is_in_use = zn_socket_listen(fd, &found[0], 1) != 0 && errno == EADDRINUSE;
-    zn_socket_close(fd);
-    return is_in_use;
-}
-
-static int choose_port(json_t *replica, struct zmqnet_diag *diag)
-{
-    char address[32];
-    for (int i = 0; i < PORT_TRIES; i++) {
-        snprintf(address, sizeof address, "127.0.0.1:%u",
-                 SOLO_PORT_MIN + (unsigned)(zn_rand_incarnation() / 2 % SOLO_PORTS_N));
-        if (is_taken(address))
-            continue;
-        if (json_object_set_new(replica, "address", json_string(address)) != 0)
-            return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
-        return 0;
-    }
-    return zn_error_set(diag, ZMQNET_EADDRINUSE,
-                        "no port from %d to %d is free. Choose a port in a peers file, and pass "
-                        "that file as `peers`",
-                        SOLO_PORT_MIN, SOLO_PORT_MIN + SOLO_PORTS_N - 1);
-}
-
-static json_t *replica_of(const json_t *peers)
-{
-    return json_array_get(json_object_get(peers, "replicas"), 0);
-}
-
-/* Sets *peers to NULL if the file is missing, or was torn by a power loss. */
-static int read_peers(const char *path, json_t **peers, struct zmqnet_diag *diag)
-{
-    struct stat file;
-    size_t bytes;
-    char *text = malloc(PEERS_BYTES_MAX);
-    int error = text ? zn_file_read(path, 0, text, PEERS_BYTES_MAX, &bytes, &file) : ENOMEM;
-    *peers = error == 0 ? json_loadb(text, bytes, 0, NULL) : NULL;
-    free(text);
-    if (error != 0 && error != ENOENT)
-        return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path, ": %s", strerror(error));
-    if (!json_is_object(replica_of(*peers))) {
-        json_decref(*peers);
-        *peers = NULL;
-    }
-    return 0;
-}
-
-/* Returns 0, or -1 with errno. */
-static int write_draft(int dir, const json_t *peers)
-{
-    char *text = json_dumps(peers, JSON_INDENT(4));
-    if (!text) {
-        errno = ENOMEM;
-        return -1;
-    }
-    size_t bytes = strlen(text) + 1;
-    text[bytes - 1] = '\n';
-    int fd = zn_fs_open(dir, DRAFT, O_WRONLY | O_CREAT | O_TRUNC);
-    errno = fd < 0 ? errno : ENOSPC; /* for a short write */
-    bool is_written =
-        fd >= 0 && zn_fs_pwrite(fd, text, bytes, 0) == (ssize_t)bytes && zn_fs_fsync(fd) == 0;
-    zn_fs_close(&fd);
-    free(text);
-    return is_written ? 0 : -1;
-}
-
-/* The key files of an attempt that was killed may be torn, so they are replaced. */
-static int add_keys(const char *dir, int dir_fd, struct zmqnet_diag *diag)
-{
-    char draft[PATH_MAX], keys[PATH_MAX];
-    if (zn_service_path(draft, dir, DRAFT, diag) != 0 ||
-        zn_service_path(keys, dir, "keys", diag) != 0)
-        return diag->code;
-    (void)zn_fs_unlink(dir_fd, ZN_SOLO_KEY);
-    (void)zn_fs_unlink(dir_fd, "keys/client.key");
-    return zmqnet_keys_init(draft, keys, diag);
-}
-
-static int replace_peers(const char *dir, const json_t *peers, struct zmqnet_diag *diag)
-{
-    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
-    int rc = 0;
-    bool works = fd >= 0 && write_draft(fd, peers) == 0;
-    if (works && !json_object_get(replica_of(peers), "key"))
-        rc = add_keys(dir, fd, diag);
-    if (rc == 0 && (!works || zn_fs_rename(fd, DRAFT, ZN_SOLO_PEERS) != 0))
-        rc = zn_error_set_for_path(diag, ZMQNET_ESYSTEM, dir,
-                                   ": cannot write " ZN_SOLO_PEERS ": %s", strerror(errno));
-    zn_fs_close(&fd);
-    return rc;
-}
-
-int zn_service_make_solo_peers(const char *dir, bool needs_port, struct zmqnet_diag *diag)
-{
-    char path[PATH_MAX];
-    json_t *peers;
-    if (zn_service_path(path, dir, ZN_SOLO_PEERS, diag) != 0 || read_peers(path, &peers, diag) != 0)
-        return diag->code;
-    const char *address = json_string_value(json_object_get(replica_of(peers), "address"));
-    int rc = 0;
-    if (!peers || (needs_port && address && is_taken(address))) {
-        if (!peers)
-            peers = json_pack("{s:[{s:s}]}", "replicas", "name", ZN_SOLO_NAME);
-        rc = choose_port(replica_of(peers), diag);
-        if (rc == 0)
-            rc = replace_peers(dir, peers, diag);
-    }
-    json_decref(peers);
-    return rc;
 }

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The directory of the services that a process opens together:
- *
- *     log/         the data directory of their logs
- *     peers.json   only if the program names no peers file: that of the sole replica
- *     keys/        the keys of that replica and of its client
+ * The directory of the services that a process opens together. Its subdirectory `log` is the data
+ * directory of their logs. Without a peers file, it is also the directory of a machine in a managed
+ * cluster (cluster/directory.h).
  *
  * The packages add the files with which they elect a worker. The functions block, and return 0 or
  * the code of `diag`.
@@ -16,10 +14,6 @@
 
 #include "base/limits.h"
 #include "zmqnet.h"
-
-#define ZN_SOLO_NAME "solo"
-#define ZN_SOLO_PEERS "peers.json"
-#define ZN_SOLO_KEY "keys/" ZN_SOLO_NAME ".key"
 
 /* The names of some services, which are also the names of their logs. */
 struct zn_service_names {
@@ -45,10 +39,5 @@ int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names 
  * service. Otherwise a second, empty log would start beside that data. */
 int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
                                struct zmqnet_diag *diag);
-
-/* Writes the peers file and the keys of a sole replica into an existing directory, unless they are
- * there. If the replica is about to listen, pass `needs_port`. The replica then gets another port
- * if its port is taken. The caller must keep other processes from doing the same meanwhile. */
-int zn_service_make_solo_peers(const char *dir, bool needs_port, struct zmqnet_diag *diag);
 
 #endif

@@ -129,6 +129,32 @@ static bool admits(zmqnet_txn *txn, void *arg)
     return zn_core_admits(&((struct zn_service_driver *)arg)->core, txn);
 }
 
+static bool has_data(zmqnet_txn *txn, void *arg)
+{
+    const struct zn_store store = zn_core_store(&((struct zn_service_driver *)arg)->core, txn);
+    return zn_census_finds_data(&store);
+}
+
+static int check_backup(const char *path, struct zmqnet_diag *diag, void *arg)
+{
+    struct zn_service_driver *driver = arg;
+    struct zn_rollout_report report;
+    zmqnet_backup *backup;
+    int rc = zmqnet_backup_open(&backup, path, diag);
+    if (rc != 0)
+        return rc;
+    const struct zn_store store = zn_core_store(&driver->core, backup->txn);
+    uint32_t version = zn_core_manifest_version(&store);
+    zmqnet_backup_close(&backup);
+    zn_service_driver_report(driver, &report);
+    if (version > report.release_version)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the data of %s has the version %u, but this release runs only on "
+                            "version %u. Upgrade this machine first, or use an older backup",
+                            driver->raft->actor->options->name, version, report.release_version);
+    return 0;
+}
+
 static void on_note(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
     struct zn_service_driver *driver = arg;
@@ -447,8 +473,18 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
         return rc;
     driver->raft = raft;
     driver->owner = owner;
-    driver->extension = (struct zn_extension){on_execute, on_query,      on_applied, admits,
-                                              on_turn,    may_hand_over, describe,   driver};
+    driver->extension = (struct zn_extension){
+        .execute = on_execute,
+        .query = on_query,
+        .observe = on_applied,
+        .admits = admits,
+        .has_data = has_data,
+        .check_backup = check_backup,
+        .turn = on_turn,
+        .may_hand_over = may_hand_over,
+        .describe = describe,
+        .arg = driver,
+    };
     zn_log_extend(raft, &driver->extension);
     return 0;
 }

@@ -6,10 +6,8 @@
 
 #include "base/abi.h"
 #include "base/errors.h"
-#include "disk/files/datadir.h"
 #include "log/host/log.h"
 #include "mesh/api/update.h"
-#include "os/fs.h"
 #include "os/poller.h"
 #include "os/program.h"
 #include "service/pool.h"
@@ -27,9 +25,6 @@ struct service {
     struct zn_service_names names;
     struct zn_service_settings settings;
     struct zn_log_defaults defaults;
-    /* The directory of a sole replica, locked. Otherwise a second process would find the port
-     * taken, and would write another port into the peers file of the running replica. */
-    int solo_fd;
     struct zn_task_pool *pool; /* NULL unless the service uses the core */
 
     /* The program's own callbacks, which this file intercepts. Each may be NULL. */
@@ -127,6 +122,9 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         .listen = node->listen,
         .http = options->http,
         .http_token = options->http_token,
+        .join = options->join,
+        .advertise = options->advertise,
+        .set_aside = options->set_aside,
         .services = &program,
     };
     if (zn_service_names_add(&program, log->program, diag) != 0 ||
@@ -134,7 +132,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         zn_service_find_settings(settings, &given, environment, diag) != 0 ||
         zn_service_find_log_defaults(&service->defaults, environment, diag) != 0)
         return diag->code;
-    if (!settings->name[0])
+    if (!settings->name[0] && !settings->is_managed)
         return zn_error_set_for_path(diag, ZMQNET_ECONFIG, settings->peers,
                                      ": the replica's name is missing. Set ZMQNET_NAME to the name "
                                      "of a replica in that file");
@@ -142,23 +140,31 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         print_line(service, "warning",
                    "this is a new service with a single replica, which ignores ./peers.json. To "
                    "run one of the replicas in that file, set ZMQNET_NAME");
+    service->shown.dir = settings->dir;
     service->shown.http = or_null(settings->http);
     service->shown.http_token = or_null(settings->http_token);
     return zn_service_check_directory(settings->dir, &service->names, diag);
 }
 
-static int prepare_solo(struct service *service, struct zmqnet_diag *diag)
+static void on_cluster_end(const struct zmqnet_diag *why, void *service)
 {
-    const char *dir = service->settings.dir;
-    if (zn_datadir_make(dir) == 0)
-        service->solo_fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
-    if (service->solo_fd >= 0 && zn_fs_lock(service->solo_fd) == 0)
-        return zn_service_make_solo_peers(dir, true, diag);
-    if (errno == EWOULDBLOCK)
-        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
-                                     " is in use by another process. Stop that process, or choose "
-                                     "another directory with ZMQNET_DATA");
-    return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, dir, ": %s", strerror(errno));
+    (void)fail(service, why->code, why->text);
+}
+
+static int open_machine(struct service *service, const struct zmqnet_options *options,
+                        struct zmqnet_diag *diag)
+{
+    struct zn_service_settings *settings = &service->settings;
+    const struct zmqnet_cluster_options cluster = {
+        .dir = settings->dir,
+        .create = true,
+        .join = settings->join,
+        .set_aside = settings->set_aside,
+        .advertise = settings->advertise,
+        .on_end = on_cluster_end,
+        .arg = service,
+    };
+    return zmqnet_cluster_open(&service->shown.node, &cluster, options, diag);
 }
 
 static int open_node(struct service *service, struct zmqnet_options options, const char *data_dir,
@@ -181,6 +187,8 @@ static int open_node(struct service *service, struct zmqnet_options options, con
         options.logger_arg = service;
         options.log_level = ZMQNET_LEVEL_WARN;
     }
+    if (settings->is_managed)
+        return open_machine(service, &options, diag);
     zmqnet_peers *peers = NULL;
     int rc = zmqnet_peers_load(settings->peers, &peers, diag, 1, NULL);
     if (rc == 0)
@@ -229,8 +237,6 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
     int rc = find_settings(service, &log, &options, &node, diag);
     if (rc == 0)
         rc = zn_service_path(data_dir, service->settings.dir, "log", diag);
-    if (rc == 0 && service->settings.is_solo)
-        rc = prepare_solo(service, diag);
     if (rc == 0)
         rc = open_node(service, node, data_dir, diag);
     if (rc == 0 && options.core)
@@ -256,7 +262,7 @@ int zmqnet_service_open(zmqnet_service **opened, const struct zmqnet_raft_option
     struct service *service = calloc(1, sizeof *service);
     if (!service)
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
-    service->solo_fd = service->wake_fd = -1;
+    service->wake_fd = -1;
     pthread_mutex_init(&service->lock, NULL);
     *opened = &service->shown;
     int rc = open_service(service, log, options, diag);
@@ -363,7 +369,6 @@ void zmqnet_service_close(zmqnet_service **shown)
     if (is_inherited) /* as in zmqnet_close() */
         return;
     zn_task_pool_close(&service->pool);
-    zn_fs_close(&service->solo_fd);
     pthread_mutex_destroy(&service->lock);
     free(service);
 }

@@ -6,7 +6,9 @@
 #include <strings.h>
 
 #include "base/errors.h"
+#include "cluster/directory.h"
 #include "log/backup/schedule.h"
+#include "mesh/peers/managed.h"
 #include "os/file.h"
 #include "os/fs.h"
 
@@ -51,30 +53,53 @@ static bool read_flag(struct reader *reader, const char *variable)
 
 /* ---- what the services share ---- */
 
-static int choose_solo(struct zn_service_settings *settings, bool is_client,
-                       struct zmqnet_diag *diag)
+static bool has_entry(const char *dir, const char *name)
 {
-    char peers[PATH_MAX];
-    int rc = zn_service_path(peers, settings->dir, ZN_SOLO_PEERS, diag);
-    if (rc != 0)
-        return rc;
-    bool has_only_outer_peers = zn_fs_access("peers.json") == 0 && zn_fs_access(peers) != 0;
-    if (has_only_outer_peers && is_client) /* a client has no other service to mean */
-        return 0;
-    settings->is_solo = true;
-    settings->ignores_peers = has_only_outer_peers;
-    stpcpy(settings->name, ZN_SOLO_NAME);
-    stpcpy(settings->peers, peers);
-    return zn_service_path(settings->key, settings->dir, ZN_SOLO_KEY, diag);
+    return zn_fs_access(zn_path_in(dir, name).text) == 0;
 }
 
-/* Whether `dir` belongs to a replica of a peers file, and not to a sole replica. */
+/* For a service that was given no peers file. ./peers.json counts only if there is a reason to
+ * think that it is meant, because a working directory may have that file for another purpose. */
+static bool is_managed(const struct zn_service_settings *settings, bool is_client)
+{
+    bool has_outer_peers = zn_fs_access("peers.json") == 0;
+    if (!has_outer_peers || (settings->join[0] && !is_client))
+        return true;
+    if (settings->name[0])
+        return zn_machine_is_bound(settings->dir);
+    return !is_client || has_entry(settings->dir, ZN_MACHINE_FILE);
+}
+
+static void choose_managed(struct zn_service_settings *settings, bool is_client)
+{
+    settings->is_managed = true;
+    settings->ignores_peers = !is_client && !settings->join[0] && zn_fs_access("peers.json") == 0 &&
+                              !has_entry(settings->dir, ZN_MACHINE_FILE);
+    settings->key[0] = '\0';
+    stpcpy(settings->peers, settings->dir);
+}
+
+static int check_unmanaged(const struct zn_service_settings *settings, struct zmqnet_diag *diag)
+{
+    if (settings->join[0] || settings->advertise[0])
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, settings->peers,
+            ": a replica of a peers file takes neither `join` nor "
+            "`advertise`. Leave out either the peers file or these options");
+    if (zn_machine_is_bound(settings->dir))
+        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, settings->dir,
+                                     " belongs to a managed cluster of several machines, so it "
+                                     "cannot continue under a peers file. Start it without a peers "
+                                     "file, or restore a backup in another directory");
+    return 0;
+}
+
+/* Whether `dir` belongs to a replica of a peers file. A sole replica of 0.4.0 kept such a file in
+ * its directory, and becomes a managed cluster at its next start. */
 static bool is_of_named_replica(const char *dir)
 {
-    struct zmqnet_diag diag;
-    char log[PATH_MAX], peers[PATH_MAX];
-    return zn_service_path(log, dir, "log", &diag) == 0 && zn_fs_access(log) == 0 &&
-           zn_service_path(peers, dir, ZN_SOLO_PEERS, &diag) == 0 && zn_fs_access(peers) != 0;
+    return has_entry(dir, ZN_MACHINE_LOGS) && !has_entry(dir, ZN_MACHINE_FILE) &&
+           !has_entry(dir, "peers.json");
 }
 
 /* Looks where `zmqnet keys init` puts the key. */
@@ -103,6 +128,11 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     read_text(&reader, settings->listen, options->listen, "ZMQNET_LISTEN");
     read_text(&reader, settings->http, options->http, "ZMQNET_HTTP");
     read_path(&reader, settings->http_token, options->http_token, "ZMQNET_HTTP_TOKEN");
+    read_text(&reader, settings->advertise, options->advertise, "ZMQNET_ADVERTISE");
+    settings->set_aside = options->set_aside || read_flag(&reader, "ZMQNET_SET_ASIDE");
+    /* A token that is cut off counts as mistyped. read_text() would cite it in its error. */
+    const char *join = find_value(&reader, options->join, "ZMQNET_JOIN");
+    snprintf(settings->join, sizeof settings->join, "%s", join ? join : "");
 
     if (diag->code == 0 && !settings->dir[0])
         zn_service_find_directory(settings->dir, options->services, diag);
@@ -112,22 +142,24 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     /* A peers file or a key may mean another mesh, or fewer rights, than ZMQNET_DATA does. */
     bool is_dir_given = options->data_dir && options->data_dir[0];
     bool means_dir = is_dir_given || (!settings->peers[0] && !settings->key[0]);
-    if (!settings->peers[0] && !settings->name[0]) {
-        settings->asks_for_peers = options->is_client && !settings->key[0] &&
+    if (!settings->peers[0]) {
+        settings->asks_for_peers = options->is_client && !settings->key[0] && !settings->name[0] &&
                                    is_of_named_replica(settings->dir) &&
                                    (is_dir_given || zn_fs_access("peers.json") != 0);
         if (settings->asks_for_peers)
             stpcpy(settings->peers, settings->dir);
-        else
-            choose_solo(settings, options->is_client, diag);
+        else if (is_managed(settings, options->is_client))
+            choose_managed(settings, options->is_client);
     }
     settings->uses_socket =
-        settings->name[0] && (!options->is_client || settings->is_solo || means_dir);
+        settings->is_managed || (settings->name[0] && (!options->is_client || means_dir));
+    if (settings->is_managed)
+        return 0;
     if (!settings->peers[0])
         read_path(&reader, settings->peers, "peers.json", NULL);
     if (diag->code == 0 && settings->name[0] && !settings->key[0])
         find_key(settings);
-    return diag->code;
+    return diag->code != 0 || options->is_client ? diag->code : check_unmanaged(settings, diag);
 }
 
 /* ---- what each log has ---- */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "log/actor/limits.h"
 
 #define TEXT_MAX 512
@@ -39,7 +40,8 @@ void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const c
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (actor->logs_quietly && is_routine(level, id))
+    if ((actor->logs_quietly || zn_name_is_system_log(actor->options->name)) &&
+        is_routine(level, id))
         level = ZMQNET_LEVEL_DEBUG;
     if (actor->options->name[0] == '\0')
         zn_logger_write(log, level, id, "%s", text);

@@ -54,6 +54,12 @@ struct zn_extension {
     void (*observe)(zmqnet_txn *txn, uint64_t index, uint64_t term, void *arg);
     bool (*admits)(zmqnet_txn *txn, void *arg);
 
+    /* Returns whether the program has stored anything. Runs like the program's callbacks. */
+    bool (*has_data)(zmqnet_txn *txn, void *arg);
+    /* Returns 0 if the program's release can run on the data of this backup, or can migrate that
+     * data. Otherwise returns the code of `diag`. Any thread; blocks. */
+    int (*check_backup)(const char *path, struct zmqnet_diag *diag, void *arg);
+
     /* The remaining functions run in the loop, and must not block. */
 
     /* Returns the time at which the extension needs its next turn, or UINT64_MAX. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/actor/schedule.h"
 
+#include "base/names.h"
 #include <assert.h>
 
 #include "base/simulation.h"
@@ -93,7 +94,8 @@ bool zn_schedule_is_alone(const struct zn_actor *actor)
 {
     ZN_ACTORS_EACH(other, &actor->runtime->schedule)
     {
-        if (other != actor)
+        if (other != actor && !zn_name_is_system_log(other->options->name) &&
+            !zn_name_is_system_log(actor->options->name))
             return false;
     }
     return true;

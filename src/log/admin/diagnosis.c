@@ -21,6 +21,7 @@
 #include "log/admin/backlog.h"
 #include "log/admin/outage.h"
 #include "log/admin/releases.h"
+#include "mesh/peers/peers.h"
 #include "mesh/wire/status_fields.h"
 #include "raft/program.h"
 
@@ -686,18 +687,96 @@ static void examine_machines(struct zn_findings *f, const struct zn_survey *surv
     for (size_t i = 0; i < survey->n; i++) {
         const struct zn_survey_answer *answer = &survey->asked[i];
         char why[ZN_SURVEY_TEXT_MAX];
-        if (zn_survey_has_other_keys(survey, i, why)) {
+        /* A managed machine catches up by itself, and reports it if it cannot. */
+        if (!f->is_managed && zn_survey_has_other_keys(survey, i, why)) {
             ZN_FOUND(f, KEYS_DIFFER, answer->name,
                      answer->status &&
                          answer->status->keys_hash != zmqnet_peers_keys_hash(survey->peers),
                      "%s may accept keys that should no longer be valid.", answer->name);
             ZN_ADVISE(f, "%s.", why);
         }
-        if (answer->status) {
+        if (answer->status)
             examine_links(f, survey, answer->name, answer->status);
+        if (answer->status && !f->is_managed)
             examine_peers_file(f, survey, answer->name, answer->status);
-        }
     }
+}
+
+/* ---- a managed cluster ---- */
+
+static bool is_fenced(const zmqnet_status *s)
+{
+    return s->cluster_problem_code == ZMQNET_PROBLEM_MACHINE_REMOVED ||
+           s->cluster_problem_code == ZMQNET_PROBLEM_SUPERSEDED;
+}
+
+static void examine_membership(struct zn_findings *f, const char *name, const zmqnet_status *s)
+{
+    switch (s->cluster_problem_code) {
+    case 0: return;
+    case ZMQNET_PROBLEM_MACHINE_REMOVED:
+        ZN_FOUND(f, MACHINE_REMOVED, name, true, "%s has been removed from the installation.",
+                 name);
+        break;
+    case ZMQNET_PROBLEM_SUPERSEDED:
+        ZN_FOUND(f, SUPERSEDED, name, true, "The installation has recovered without %s.", name);
+        break;
+    case ZMQNET_PROBLEM_DISK_FAILED:
+        ZN_FOUND(f, DISK_FAILED, name, true, "%s cannot store the list of machines.", name);
+        break;
+    case ZMQNET_PROBLEM_NOT_SERVING:
+        ZN_FOUND(f, CHANGING, name, false, "%s is joining an installation, or is recovering.",
+                 name);
+        break;
+    case ZMQNET_PROBLEM_SPLIT_CLUSTER:
+        ZN_FOUND(f, SPLIT_CLUSTER, "", true,
+                 "The installation has split into two parts, which have different data.");
+        break;
+    default: ZN_FOUND(f, CHANGE_BLOCKED, "", true, "Machines cannot be added or removed."); break;
+    }
+    ZN_ADVISE(f, "%s.", s->cluster_problem);
+}
+
+/* A machine that belongs to no cluster lists only itself, and its logs say nothing useful. Returns
+ * whether the survey is about such a machine. */
+static bool examine_outsider(struct zn_findings *f, const struct zn_survey *survey)
+{
+    const char *name = zn_survey_name(survey, 0);
+    const zmqnet_status *s = zn_survey_status(survey, name);
+    if (zmqnet_peers_count(survey->peers) > 1 || !s ||
+        (!is_fenced(s) && s->cluster_problem_code != ZMQNET_PROBLEM_NOT_SERVING))
+        return false;
+    f->rows[0].member.is_ready = false;
+    if (is_fenced(s)) {
+        ZN_FOUND(f, FENCED, name, true, "Writes are not possible at %s until it joins again.",
+                 name);
+        ZN_ADVISE(f, "Use the other machines of the cluster.");
+    } else {
+        ZN_FOUND(f, NOT_SERVING, name, false, "Writes are not possible at the moment.");
+        ZN_ADVISE(f, "A machine refuses calls while it joins or recovers.");
+    }
+    return true;
+}
+
+static void examine_cluster(struct zn_findings *f, const struct zn_survey *survey)
+{
+    size_t voters_n = 0;
+    for (size_t i = 0; i < survey->n; i++)
+        if (survey->asked[i].status)
+            examine_membership(f, survey->asked[i].name, survey->asked[i].status);
+    for (size_t i = 0; i < survey->peers->n; i++) {
+        const struct zn_peers_replica *replica = &survey->peers->replicas[i];
+        voters_n += zn_survey_is_voter(replica->shown.role);
+        if (!replica->is_joining || replica->shown.role != ZMQNET_ROLE_OBSERVER)
+            continue;
+        ZN_FOUND(f, CHANGING, replica->shown.name, false, "%s is joining.", replica->shown.name);
+        ZN_ADVISE(f, "It gets its role when it has caught up. If it will never run, remove it.");
+    }
+    if (voters_n != 2)
+        return;
+    ZN_FOUND(f, NO_FAILOVER, "", false, "With two machines, writes stop if either machine fails.");
+    ZN_ADVISE(f, "There is no automatic failover, but a recovery at the remaining machine loses "
+                 "nothing. For automatic failover, add a third machine.");
 }
 
 /* ---- the report ---- */
@@ -727,6 +806,7 @@ int zn_diagnose(const struct zn_survey *survey, const char *log, zmqnet_health *
     struct zn_findings *f = zn_findings_new(survey->peers);
     if (!f)
         return ZMQNET_ENOMEM;
+    f->is_managed = survey->peers->managed.is_on;
     bool has_answer = false;
     for (size_t i = 0; i < survey->n; i++)
         has_answer |= survey->asked[i].status != NULL;
@@ -736,12 +816,15 @@ int zn_diagnose(const struct zn_survey *survey, const char *log, zmqnet_health *
         member->is_ready = member->is_up;
     }
     if (has_answer) {
-        f->health.may_fail_n = (uint32_t)examine_logs(f, survey, log);
+        if (!examine_outsider(f, survey))
+            f->health.may_fail_n = (uint32_t)examine_logs(f, survey, log);
     } else {
         ZN_FOUND(f, NO_ANSWER, "", true, "Writes are not possible, because no machine answers.");
         ZN_ADVISE(f, "Start the replicas, or repair the network between them and this machine.");
     }
     f->log = "";
     examine_machines(f, survey);
+    if (f->is_managed)
+        examine_cluster(f, survey);
     return zn_findings_finish(f, health);
 }

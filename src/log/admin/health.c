@@ -132,7 +132,7 @@ static int gather(struct round *round, zmqnet_node *node, const char *log, uint3
     int rc = is_replica ? zmqnet_status_get(node, NULL, 0, &own, NULL) : 0;
     if (rc != 0)
         return rc;
-    zmqnet_peers *peers = zmqnet_node_peers(node);
+    zmqnet_peers *peers = zn_node_latest_peers(node);
     survey->peers = peers;
     for (size_t i = 0; i < zmqnet_peers_count(peers); i++)
         if (is_worth_asking(own, peers, zmqnet_peers_get(peers, i)->name))

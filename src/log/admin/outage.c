@@ -114,6 +114,10 @@ void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n)
              working_n, of_n, working_n == 1 ? "is" : "are", of_n / 2 + 1, of_n < 2 ? "is" : "are");
     ZN_ADVISE(f, "Start or repair the other machines, and keep their data directories. Writes then "
                  "resume by themselves.");
+    if (f->is_managed)
+        ZN_ADVISE(
+            f,
+            "If they are lost for good, run this at a remaining machine: zmqnet cluster recover");
 }
 
 static void report_no_space(struct zn_findings *f)
@@ -201,9 +205,11 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
         ZN_ADVISE(
             f,
             "No leader can be elected, because these replicas have lost entries or votes: %s. "
-            "Start them with their latest data directories, or restore a backup. To save the "
-            "remaining data as a backup for a new log, run: zmqnet backup --survivors FILE",
-            c->lost);
+            "Start them with their latest data directories, or %s",
+            c->lost,
+            f->is_managed ? "run this at one machine: zmqnet cluster recover"
+                          : "restore a backup. To save the remaining data as a backup for a new "
+                            "log, run: zmqnet backup --survivors FILE");
     } else if (c->working_n < majority && !may_lack_voters) {
         zn_outage_no_majority(f, c->working_n, c->voters_n);
     } else if (!zn_survey_has_leader(r) && would_know_leader(r)) {

@@ -9,6 +9,7 @@
 #include "base/names.h"
 #include "log/api/server.h"
 #include "log/host/log.h"
+#include "mesh/loop/manager.h"
 #include "mesh/peers/placement.h"
 
 #define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */
@@ -56,6 +57,9 @@ static int check_values(const zmqnet_node *node, const struct zmqnet_raft_option
                             message_max);
     if (options->name && !zn_name_is_valid(options->name))
         return refuse_name("log", options->name, diag);
+    if (options->name && zn_name_is_system_log(options->name))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the log name \"%s\" is reserved. Use another name", options->name);
     struct zn_shard_name shard;
     if (options->name && zn_shard_name_parse(options->name, &shard))
         return zn_error_set(diag, ZMQNET_EINVAL,
@@ -129,6 +133,9 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     struct zmqnet_raft_options own;
     if (zn_abi_copy_in(&own, sizeof own, options, ZN_RAFT_OPTIONS_SIZE_0_4) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_open: " ZN_ABI_PROBLEM);
+    const struct zn_manager *manager = zn_node_manager(node);
+    if (manager && manager->prepare_log(manager->arg, &own, diag) != 0)
+        return diag->code;
     const char *problem = check_options(node, &own);
     if (problem)
         return zn_error_set(diag, ZMQNET_EINVAL, "%s", problem);

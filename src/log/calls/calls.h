@@ -108,7 +108,7 @@ struct zn_calls_view {
     bool keeps_state;
     bool is_replaying; /* no proposal is sent until the results of a replay are checked */
     /* The reason why the state cannot serve callers: ZMQNET_EDIVERGED, ZMQNET_EAPPLY,
-     * ZMQNET_ECONFLICT or ZMQNET_ECLOSED. It is 0 if the state can serve them. */
+     * ZMQNET_ECONFLICT, ZMQNET_ECLUSTER or ZMQNET_ECLOSED. It is 0 if the state can serve them. */
     int state_error;
     /* An index that is known to be committed, which new commands use as their `since`. It is never
      * 0. */
@@ -225,11 +225,12 @@ static inline void zn_calls_stop(struct zn_calls *calls)
 }
 
 /* Returns the error with which all calls fail at this replica, or 0. A replica without a state can
- * forward calls in spite of any `state_error`, except that a conflict concerns the whole log. */
+ * forward calls in spite of any `state_error`, except for the two that do not concern its state. */
 static inline int zn_calls_refusal(const struct zn_calls *calls)
 {
     int error = calls->view.state_error;
-    return calls->view.keeps_state || error == ZMQNET_ECONFLICT ? error : 0;
+    return calls->view.keeps_state || error == ZMQNET_ECONFLICT || error == ZMQNET_ECLUSTER ? error
+                                                                                            : 0;
 }
 
 /* Returns whether no call of any kind is in flight. */

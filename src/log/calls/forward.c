@@ -136,15 +136,16 @@ static void end(struct forward *forward, struct zn_log_response response)
 }
 
 /* A conflict lasts until a person ends it, so further tries would only delay the error. */
-static bool is_in_conflict(const struct forward *forward)
+static bool is_refused(const struct forward *forward)
 {
-    return zn_calls_refusal(forward->calls) == ZMQNET_ECONFLICT;
+    int refusal = zn_calls_refusal(forward->calls);
+    return refusal == ZMQNET_ECONFLICT || refusal == ZMQNET_ECLUSTER;
 }
 
 static void give_up(struct forward *forward)
 {
-    if (is_in_conflict(forward)) {
-        end(forward, (struct zn_log_response){.status = ZMQNET_ECONFLICT});
+    if (is_refused(forward)) {
+        end(forward, (struct zn_log_response){.status = zn_calls_refusal(forward->calls)});
         return;
     }
     bool is_late = zn_node_now_us(forward->calls->actor->node) >= last_try_us(forward);
@@ -227,7 +228,7 @@ static bool is_at_member(const struct forward *forward, uint64_t since_us)
 static uint64_t try_further(struct forward *forward, uint64_t now_us)
 {
     bool is_held = is_at_member(forward, 0);
-    if (forward->is_shed || is_in_conflict(forward) || now_us >= last_try_us(forward))
+    if (forward->is_shed || is_refused(forward) || now_us >= last_try_us(forward))
         return is_held ? UINT64_MAX : 0;
     /* A long body may need all the time there is. */
     if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)

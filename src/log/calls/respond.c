@@ -20,6 +20,7 @@ static int handler_code(const struct zn_log_response *response)
     case ZMQNET_EUNKNOWN: return response->is_expired ? ZN_LOG_REFUSED : ZMQNET_CODE_MAYBE_DONE;
     case ZMQNET_ENOLEADER:
     case ZMQNET_ECONFLICT:
+    case ZMQNET_ECLUSTER:
     case ZMQNET_EDIVERGED:
     case ZMQNET_EAPPLY: return ZMQNET_CODE_TRY_ANOTHER;
     case ZMQNET_EFULL: return response->is_shed ? ZN_LOG_REFUSED : ZMQNET_CODE_TRY_ANOTHER;

@@ -111,6 +111,26 @@ void zn_group_owner_changed(struct zn_group *group)
     zn_schedule_turn(&group->actor);
 }
 
+void zn_group_suspend(struct zn_group *group, bool is_suspended)
+{
+    group->is_suspended = is_suspended;
+    zn_calls_driver_tell(group);
+    zn_group_owner_changed(group);
+}
+
+bool zn_group_has_data(struct zn_group *group)
+{
+    const struct zn_state_machine *machine = &group->applier.machine;
+    const struct zn_extension *extension = group->actor.extension;
+    zmqnet_txn *txn = zn_group_txn(group);
+    if (txn && extension)
+        return extension->has_data(txn, extension->arg);
+    if (txn)
+        return zmqnet_txn_count(txn, &(struct zmqnet_key_range){0}) > 0;
+    /* The state of a hand-written state machine is opaque, so any append counts. */
+    return machine->backup_index != 0 || zn_sessions_highest_index(machine->sessions) != 0;
+}
+
 void zn_group_request_snapshot(struct zn_group *group)
 {
     atomic_store(&group->wants_snapshot, true);

@@ -283,6 +283,11 @@ void zn_group_touch(struct zn_group *group);
 /* Tells the group that the owner's `identity` or `is_in_conflict` has a new result. The group acts
  * on it in its next turn, which this function schedules. */
 void zn_group_owner_changed(struct zn_group *group);
+/* While a group is suspended, it is not ready, and its calls fail with ZMQNET_ECLUSTER. */
+void zn_group_suspend(struct zn_group *group, bool is_suspended);
+/* Returns whether the program has ever stored anything that the state may still contain. Call it
+ * in a callback of the group. */
+bool zn_group_has_data(struct zn_group *group);
 /* Implements zmqnet_raft_snapshot(). Any thread may call it. */
 void zn_group_request_snapshot(struct zn_group *group);
 /* Starts to transfer leadership to another member (Raft dissertation, 3.10). Returns whether a

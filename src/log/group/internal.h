@@ -466,6 +466,7 @@ struct zn_group {
     struct zn_divergence divergence;
     struct zn_health health;
     struct zn_extension_state extension_state;
+    bool is_suspended; /* see zn_group_suspend() */
     struct zn_admission_driver admission_driver;
     struct zn_outbox outbox;
     struct zn_membership membership;
@@ -613,6 +614,8 @@ static inline int zn_group_state_error(const struct zn_group *group)
         return ZMQNET_EAPPLY;
     if (group->bootstrap.is_in_conflict)
         return ZMQNET_ECONFLICT;
+    if (group->is_suspended)
+        return ZMQNET_ECLUSTER;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }
 

@@ -88,7 +88,7 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .is_stopping = group->shutdown.is_announced,
         .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
-        .is_in_conflict = group->bootstrap.is_in_conflict,
+        .is_in_conflict = group->bootstrap.is_in_conflict || group->is_suspended,
         .cannot_apply = group->apply_driver.stopped_index != 0,
         .is_stuck = zn_applier_stuck_us(&group->applier) != 0,
         .is_disk_failing = is_disk_failing,

@@ -34,6 +34,7 @@
 #include "log/host/blocker.h"
 #include "log/host/limits.h"
 #include "log/host/log.h"
+#include "log/host/logs.h"
 #include "log/protocols/health.h"
 #include "log/protocols/identity.h"
 #include "mesh/peers/bitmap.h"
@@ -56,6 +57,7 @@ struct zn_logs {
      * forwarded requests may still arrive. */
     struct zn_log *at[ZN_RAFT_LOGS_MAX];
     int n;
+    enum zn_suspension suspension;
 };
 
 struct zn_log {
@@ -77,6 +79,7 @@ struct zn_log {
 
     struct zn_blocker blocker;
 
+    bool is_system;   /* the system log of a managed cluster, which no client may see */
     bool is_closing;  /* the program has closed the log while the loop runs */
     bool is_released; /* the log's threads are joined, and its files are closed */
     /* The reference count of this struct. The program's handle and the node each hold one

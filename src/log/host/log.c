@@ -8,6 +8,7 @@
 
 #include "base/errors.h"
 #include "base/limits.h"
+#include "base/names.h"
 #include "disk/files/inspect.h"
 #include "log/calls/respond.h"
 #include "log/host/groups.h"
@@ -52,6 +53,7 @@ static struct zn_log *new_log(const struct zmqnet_raft_options *options, uint32_
     }
     log->handle.log = log;
     log->groups_n = groups_n;
+    log->is_system = zn_name_is_system_log(log->options.name);
     log->events.on_event = options->on_event;
     log->events.arg = options->arg;
     log->events.log = log->options.name;

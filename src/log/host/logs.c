@@ -43,12 +43,12 @@ static void dispatch(const struct zn_logs *logs, int peer, uint64_t incarnation,
         zn_group_receive(group_of(actor), peer, incarnation, header, body);
 }
 
-static void on_message(void *logs, int peer, uint64_t incarnation, const uint8_t *body,
-                       size_t bytes)
+static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes)
 {
+    const struct zn_logs *logs = arg;
     struct zn_reader in = {body, body + bytes};
     struct zn_protocol_header header;
-    if (!zn_protocol_header_decode(&in, &header))
+    if (logs->suspension == ZN_SUSPEND_VOTING || !zn_protocol_header_decode(&in, &header))
         return;
     if (header.type != ZN_PROTOCOL_MSG_BUNDLE) {
         dispatch(logs, peer, incarnation, &header, in);
@@ -295,38 +295,58 @@ static uint64_t on_shrink(void *arg)
     return freed_bytes;
 }
 
-static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
+void zn_log_describe(zmqnet_raft *raft, struct zmqnet_raft_status *status,
+                     const struct zmqnet_peer_status *peers, size_t peers_n)
+{
+    struct zn_log *log = raft->log;
+    zn_log_status_get(raft, status);
+    zn_mutex_lock(&log->problem_lock);
+    status->problem = memcpy(log->shown_problem, log->problem, sizeof log->problem);
+    status->problem_code = log->problem_code;
+    zn_mutex_unlock(&log->problem_lock);
+    zn_blocker_describe(log, zn_node_now_us(log->logs->node), status);
+    if (log->backups)
+        status->backup_error = zn_backup_schedule_error(log->backups);
+    /* A former member may still hold its records, but they do not change any more. */
+    if (!log->shards && !raft->calls->view.keeps_state)
+        status->records = status->records_bytes = status->records_bytes_max = 0;
+    if (log->shards) {
+        zn_shard_map_list(log->shards, status);
+        zn_summary_add_details(log->shards, status, peers, peers_n);
+    } else {
+        zn_group_describe_members(raft->group, status, peers, peers_n);
+    }
+    const struct zn_extension *extension = raft->actor->extension;
+    if (extension)
+        extension->describe(status, extension->arg);
+}
+
+size_t zn_logs_list(const struct zn_logs *logs, zmqnet_raft *handles[ZN_RAFT_LOGS_MAX])
+{
+    size_t n = 0;
+    for (int i = 0; i < logs->n; i++)
+        if (!logs->at[i]->handle.actor->is_detached && !logs->at[i]->is_system)
+            handles[n++] = &logs->at[i]->handle;
+    return n;
+}
+
+static size_t on_status(void *logs, struct zmqnet_raft_status *statuses,
                         const struct zmqnet_peer_status *peers, size_t peers_n)
 {
-    const struct zn_logs *logs = arg;
-    size_t n = 0;
-    for (int i = 0; i < logs->n; i++) {
-        struct zn_log *log = logs->at[i];
-        if (log->handle.actor->is_detached)
-            continue;
-        struct zmqnet_raft_status *status = &statuses[n++];
-        zn_log_status_get(&log->handle, status);
-        zn_mutex_lock(&log->problem_lock);
-        status->problem = memcpy(log->shown_problem, log->problem, sizeof log->problem);
-        status->problem_code = log->problem_code;
-        zn_mutex_unlock(&log->problem_lock);
-        zn_blocker_describe(log, zn_node_now_us(logs->node), status);
-        if (log->backups)
-            status->backup_error = zn_backup_schedule_error(log->backups);
-        /* A former member may still hold its records, but they do not change any more. */
-        if (!log->shards && !log->handle.calls->view.keeps_state)
-            status->records = status->records_bytes = status->records_bytes_max = 0;
-        if (log->shards) {
-            zn_shard_map_list(log->shards, status);
-            zn_summary_add_details(log->shards, status, peers, peers_n);
-        } else {
-            zn_group_describe_members(log->handle.group, status, peers, peers_n);
-        }
-        const struct zn_extension *extension = log->handle.actor->extension;
-        if (extension)
-            extension->describe(status, extension->arg);
-    }
+    zmqnet_raft *handles[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_logs_list(logs, handles);
+    for (size_t i = 0; i < n; i++)
+        zn_log_describe(handles[i], &statuses[i], peers, peers_n);
     return n;
+}
+
+void zn_logs_suspend(struct zn_logs *logs, enum zn_suspension suspension)
+{
+    zmqnet_raft *handles[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_logs_list(logs, handles);
+    for (size_t i = 0; i < n && (suspension || logs->suspension); i++)
+        zn_group_suspend(handles[i]->group, suspension != ZN_SUSPEND_NOTHING);
+    logs->suspension = suspension;
 }
 
 /* ---- the end ---- */
@@ -514,12 +534,13 @@ static void scale_buffers(struct zn_logs *logs)
     unsigned logs_n = 0;
     for (int i = 0; i < logs->n; i++) {
         const struct zn_log *log = logs->at[i];
-        if (log->handle.actor->is_detached)
+        if (log->handle.actor->is_detached || log->is_system)
             continue;
         logs_n++;
         records_bytes += zn_earlier(log->records_quota.bytes_max, memory_bytes - records_bytes);
         are_all_limited = are_all_limited && log->options.records_bytes_max != 0;
     }
+    are_all_limited = are_all_limited && logs_n > 0;
     uint64_t bytes =
         zn_earlier(memory_bytes, (memory_bytes - records_bytes) * parts_n / (parts_n - 1));
     if (are_all_limited) /* a limit that was computed as a fifth may have been rounded down */
@@ -527,8 +548,17 @@ static void scale_buffers(struct zn_logs *logs)
     if (bytes < ZN_SMALLEST_SCALE_BYTES)
         bytes = ZN_SMALLEST_SCALE_BYTES;
     logs->runtime.scale = zn_scale_for(bytes);
-    logs->runtime.log_scale = zn_scale_for(bytes / logs_n);
+    logs->runtime.log_scale = zn_scale_for(logs_n > 0 ? bytes / logs_n : bytes);
     zn_node_set_scale(logs->node, logs->runtime.scale);
+}
+
+/* The system log is small and mostly idle, so it gets no share of its own in the node's limits. */
+static unsigned count_groups(const struct zn_logs *logs)
+{
+    unsigned n = 0;
+    for (int i = 0; i < logs->n; i++)
+        n += logs->at[i]->is_system ? 0 : logs->at[i]->groups_n;
+    return n > 0 ? n : 1;
 }
 
 int zn_logs_add(struct zn_log *log, struct zn_log_server server)
@@ -549,7 +579,9 @@ int zn_logs_add(struct zn_log *log, struct zn_log_server server)
     logs->at[logs->n++] = log;
     divide_memory_for_records(logs);
     scale_buffers(logs);
-    logs->runtime.groups_max += log->groups_n;
+    logs->runtime.groups_max = count_groups(logs);
+    if (!log->is_system)
+        zn_node_note_log(node);
     logs->runtime.must_pin = true;
     if (log->shards) {
         log->shards->calls.shared = &logs->calls;

@@ -18,6 +18,22 @@ zmqnet_raft *zn_logs_find(const struct zn_logs *logs, const char *name);
  * the node is running, or already has a log of this name or that channel. */
 int zn_logs_add(struct zn_log *log, struct zn_log_server server);
 
+/* ---- for the cluster module, in the loop ---- */
+
+enum zn_suspension {
+    ZN_SUSPEND_NOTHING,
+    ZN_SUSPEND_CALLS,  /* the program's logs refuse calls with ZMQNET_ECLUSTER */
+    ZN_SUSPEND_VOTING, /* in addition, all logs ignore the other replicas */
+};
+
+/* Applies to the logs that are open now. Sharded logs are not supported. */
+void zn_logs_suspend(struct zn_logs *logs, enum zn_suspension suspension);
+/* Writes the handles of the program's open logs, and returns their number. */
+size_t zn_logs_list(const struct zn_logs *logs, zmqnet_raft *handles[ZN_RAFT_LOGS_MAX]);
+/* Fills in the complete status of an open log, which may be the system log. */
+void zn_log_describe(zmqnet_raft *raft, struct zmqnet_raft_status *status,
+                     const struct zmqnet_peer_status *peers, size_t peers_n);
+
 /* Stops the handle's actor and ends its calls, because no turn follows. */
 void zn_logs_end_actor(zmqnet_raft *handle);
 

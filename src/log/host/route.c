@@ -16,7 +16,7 @@ static zmqnet_raft *only_log(const struct zn_logs *logs)
 {
     zmqnet_raft *found = NULL;
     for (int i = 0; i < logs->n; i++) {
-        if (logs->at[i]->handle.actor->is_detached)
+        if (logs->at[i]->handle.actor->is_detached || logs->at[i]->is_system)
             continue;
         if (found)
             return NULL;
@@ -44,6 +44,8 @@ static zmqnet_raft *find_by_name(const struct zn_logs *logs, const struct zn_log
                                  bool was_forwarded)
 {
     zmqnet_raft *named = request->has_name ? zn_logs_find(logs, request->name) : only_log(logs);
+    if (named && named->log->is_system) /* only the cluster module may use it */
+        return NULL;
     if (named && !zn_shard_of(named))
         return named->group ? named : NULL; /* a request for a sharded log must name a shard */
     if (named && serves_here(named, request, was_forwarded))
@@ -106,18 +108,21 @@ bool zn_route_explain(const struct zn_logs *logs, const struct zn_log_request *r
     if (explain_shards(logs, request, why))
         return true;
     bool is_shard = request->has_name && zn_shard_name_parse(request->name, &shard);
-    for (int i = 0; i < logs->n; i++) {
+    int first = logs->at[0]->is_system; /* it is opened before the program's logs */
+    for (int i = first; i < logs->n; i++) {
         const char *name = logs->at[i]->options.name;
         const char *wanted = is_shard && logs->at[i]->shards ? shard.log : request->name;
-        bool is_meant = request->has_name ? strcmp(name, wanted) == 0 : logs->n == 1;
+        bool is_meant = request->has_name ? strcmp(name, wanted) == 0 : logs->n == first + 1;
         if (is_meant) /* and closed: the other replicas go on */
             return false;
         if (!logs->at[i]->handle.actor->is_detached)
             zn_names_add(names, *name ? name : "(unnamed)");
     }
-    if (names[0] == '\0')
+    if (names[0] == '\0' && logs->n > first)
         return false;
-    if (request->has_name && request->name[0] == '\0')
+    if (names[0] == '\0')
+        snprintf(why, ZN_LOG_TEXT_MAX, "the replica has no log");
+    else if (request->has_name && request->name[0] == '\0')
         snprintf(why, ZN_LOG_TEXT_MAX, "the replica has no unnamed log. Its logs are: %.400s",
                  names);
     else if (request->has_name)

@@ -151,6 +151,9 @@ void zmqnet_close(zmqnet_node **handle)
     int rc = zmqnet_stop(node, module ? LOG_GRACE_MS : 0);
     assert(rc == 0);
     zn_node_finish(node);
+    const struct zn_manager *manager = node->manager;
+    if (manager)
+        manager->stop(manager->arg);
     if (module)
         module->close(module->arg);
     if (node->callbacks.on_close)
@@ -158,6 +161,8 @@ void zmqnet_close(zmqnet_node **handle)
     zn_node_free(handle);
     if (module)
         module->free(module->arg);
+    if (manager)
+        manager->free(manager->arg);
 }
 
 /* Not in base/, of which libzmqnet-http has a copy. */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "mesh/loop/node.h"
 #include "os/fs.h"
 #include "os/latch.h"
@@ -47,6 +48,10 @@ int zmqnet_peers_update(zmqnet_node *node, const zmqnet_peers *peers, const char
         return ZMQNET_ESTATE;
     if (inside && !node->reloading)
         return ZMQNET_EDEADLK;
+    if (node->manager || node->follow.is_on || peers->managed.path[0])
+        return zn_error_set(c.request.diag, ZMQNET_ECONFIG,
+                            "a managed cluster has no peers file to reload, because its machines "
+                            "and clients follow all changes by themselves");
     rc = zn_node_read_keys(node, peers, key, &c.request.keys, c.request.diag);
     if (rc != 0)
         return rc;

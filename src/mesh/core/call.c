@@ -142,7 +142,9 @@ void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)
 {
     struct zn_call *c = NULL;
     int rc = ZMQNET_EFULL;
-    if (spec->ask == ZN_ASK_ALL && spec->quorum > (int32_t)m->members_n) {
+    if (spec->ask == ZN_ASK_ALL && !zn_is_client(m) && m->peer_file->replicas[m->self].is_joining) {
+        rc = ZMQNET_ECLUSTER;
+    } else if (spec->ask == ZN_ASK_ALL && spec->quorum > (int32_t)zn_broadcast_n(m)) {
         rc = ZMQNET_EINVAL;
     } else if (spec->ask == ZN_ASK_ALL && !zn_is_client(m) && !zn_is_member(m, m->self)) {
         rc = ZMQNET_ENOPEER;

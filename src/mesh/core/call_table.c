@@ -43,11 +43,11 @@ void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c)
 
 uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum)
 {
-    uint32_t majority = m->members_n / 2 + 1;
+    uint32_t majority = zn_broadcast_n(m) / 2 + 1;
     if (quorum >= 0)
-        return quorum == ZMQNET_QUORUM_ALL ? m->members_n : (uint32_t)quorum;
+        return quorum == ZMQNET_QUORUM_ALL ? zn_broadcast_n(m) : (uint32_t)quorum;
     for (int p = 0; m->intersecting_n > majority && p < (int)m->n; p++)
-        if (zn_is_member(m, p) && zn_peer_is_up(&m->peers[p]) &&
+        if (zn_takes_broadcasts(m, p) && zn_peer_is_up(&m->peers[p]) &&
             m->peers[p].names_hash == m->last_names_hash)
             return m->intersecting_n;
     return majority;
@@ -57,7 +57,7 @@ static void deliveries_reset(struct zn_mesh *m, const struct zn_call *c)
 {
     struct zmqnet_delivery *deliveries = zn_call_delivery(m, c, 0);
     for (int p = 0; p < (int)m->n; p++) {
-        bool takes_part = c->spec.ask != ZN_ASK_ALL || zn_is_member(m, p);
+        bool takes_part = c->spec.ask != ZN_ASK_ALL || zn_takes_broadcasts(m, p);
         *zn_call_sending(m, c, p) = (struct zn_sending){.sent_us = m->now_us};
         deliveries[p] = (struct zmqnet_delivery){.name = takes_part ? m->peers[p].name : NULL};
     }
@@ -102,9 +102,9 @@ struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec
         .served = ZN_NONE,
         .id = id,
         .via = m->self,
-        .of = all ? m->members_n : 1,
+        .of = all ? zn_broadcast_n(m) : 1,
         .need = all ? zn_call_table_quorum_size(m, spec->quorum) : 1,
-        .pending = all && !zn_is_client(m) ? m->members_n : 1,
+        .pending = all && !zn_is_client(m) ? zn_broadcast_n(m) : 1,
         .peers_hash = m->peer_file->hash,
         .traced = !zn_is_client(m) && spec->channel < ZMQNET_CHANNEL_REPLICAS,
         .clock = {.start_us = m->now_us,

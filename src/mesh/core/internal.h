@@ -140,6 +140,18 @@ static inline bool zn_is_member(const struct zn_mesh *m, int peer)
     return m->peers[peer].name && !zn_set_has(&m->peer_file->unlisted, peer);
 }
 
+/* Returns whether broadcasts go to this replica, and whether it may coordinate them. A client
+ * leaves that question to its coordinator. */
+static inline bool zn_takes_broadcasts(const struct zn_mesh *m, int peer)
+{
+    return zn_is_member(m, peer) && (m->self < 0 || !m->peer_file->replicas[peer].is_joining);
+}
+
+static inline uint32_t zn_broadcast_n(const struct zn_mesh *m)
+{
+    return m->members_n - (m->self < 0 ? 0 : (uint32_t)m->peer_file->joining_n);
+}
+
 /* Returns whether the peer is missing from the peers file, and is connected only because it is a
  * member of a replicated log (see reconfigure.c). */
 static inline bool zn_is_unlisted(const struct zn_mesh *m, int peer)

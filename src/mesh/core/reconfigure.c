@@ -262,15 +262,30 @@ static void member_remove(struct zn_mesh *m, int peer)
 static uint32_t intersecting_n(const zmqnet_peers *last, const zmqnet_peers *placed)
 {
     uint32_t in_both = 0;
-    uint32_t last_n = (uint32_t)last->members_n;
-    uint32_t n = (uint32_t)placed->members_n;
+    uint32_t last_n = (uint32_t)(last->members_n - last->joining_n);
+    uint32_t n = (uint32_t)(placed->members_n - placed->joining_n);
     for (size_t i = 0; i < placed->members_n; i++) {
-        int p = zmqnet_peers_find(last, placed->replicas[placed->sorted[i]].owner.name);
-        if (p >= 0 && !zn_set_has(&last->unlisted, p))
+        const struct zn_peers_replica *replica = &placed->replicas[placed->sorted[i]];
+        int p = zmqnet_peers_find(last, replica->owner.name);
+        if (p >= 0 && !zn_set_has(&last->unlisted, p) && !last->replicas[p].is_joining &&
+            !replica->is_joining)
             in_both++;
     }
     uint32_t need = n - in_both + last_n - last_n / 2;
     return need < n ? need : n;
+}
+
+/* In a managed cluster, a client may learn of a replica during a call, and may be left with no
+ * other: at the first start of a service, and after a join. */
+static void offer_as_coordinator(struct zn_mesh *m, int peer)
+{
+    for (uint32_t i = 0; i < m->calls.fresh; i++) {
+        const struct zn_call *c = &m->calls.at[i];
+        if (c->state != ZN_CALL_OPEN || zn_call_delivery(m, c, peer)->name)
+            continue;
+        *zn_call_sending(m, c, peer) = (struct zn_sending){.sent_us = m->now_us};
+        *zn_call_delivery(m, c, peer) = (struct zmqnet_delivery){.name = m->peers[peer].name};
+    }
 }
 
 static void change(struct zn_mesh *m, const zmqnet_peers *placed)
@@ -296,8 +311,11 @@ static void change(struct zn_mesh *m, const zmqnet_peers *placed)
     m->peer_file = placed;
     m->members_n = (uint32_t)placed->members_n;
     for (uint32_t p = 0; p < m->n; p++)
-        if (!m->peers[p].name && placed->replicas[p].shown.name)
+        if (!m->peers[p].name && placed->replicas[p].shown.name) {
             zn_peer_open(m, (int)p, zn_reconfigure_intern_name(m, placed->replicas[p].owner.name));
+            if (zn_is_client(m) && placed->managed.is_on)
+                offer_as_coordinator(m, (int)p);
+        }
     zn_peers_drop(&before);
     zn_reconfigure_dial(m);
     if (!zn_is_client(m))

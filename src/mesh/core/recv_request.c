@@ -241,7 +241,7 @@ static bool may_operate(const struct zn_principal *who)
 {
     if (who->proof == ZN_PROOF_CLIENT || who->proof == ZN_PROOF_LOCAL)
         return who->may >= ZMQNET_RIGHT_OPERATE;
-    return who->proof != ZN_PROOF_MISSING;
+    return who->proof == ZN_PROOF_NONE || who->proof == ZN_PROOF_REPLICA;
 }
 
 /* Returns the right that a client needs for a SUBMIT. The coordinator must look into the body of a
@@ -344,7 +344,8 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
         target = -1;
     bool known = !*msg->target || target >= 0;
     bool possible = known && msg->quorum >= ZMQNET_QUORUM_MAJORITY &&
-                    msg->quorum <= (int32_t)m->members_n && msg->channel < ZMQNET_CHANNEL_REPLICAS;
+                    msg->quorum <= (int32_t)zn_broadcast_n(m) &&
+                    msg->channel < ZMQNET_CHANNEL_REPLICAS;
     if (msg->id.origin == 0)
         id = id_make(m, msg);
     if (refuse_forged(m, from, msg, id.origin, -1))
@@ -366,7 +367,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
     s->redirected |= redirects;
     /* A removed replica cannot broadcast, even a message that it has run for another
      * coordinator. */
-    if (s->call == ZN_NONE && target < 0 && !zn_is_member(m, m->self))
+    if (s->call == ZN_NONE && target < 0 && !zn_takes_broadcasts(m, m->self))
         s->redirected = true;
     if (s->redirected) {
         zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
@@ -504,6 +505,9 @@ static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *wh
         if (zn_is_unlisted(m, who->index) && !unlisted_may(msg))
             return false;
         return msg->kind == ZN_REQUEST || strcmp(msg->sender, m->peers[who->index].name) == 0;
+    case ZN_PROOF_INVITED:
+    case ZN_PROOF_RETIRED:
+    case ZN_PROOF_OUTDATED: break;
     }
     return false;
 }

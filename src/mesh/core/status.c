@@ -80,6 +80,7 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
         .peers_hash = m->peer_file->hash,
         .keys_hash = m->peer_file->keys_hash,
         .unlisted = m->view.unlisted,
+        .cluster_problem = "",
         .peers_n = peers_n,
         .peers = m->view.peers,
         .counters_n = ZN_COUNTERS_N,

@@ -206,25 +206,40 @@ static enum zn_refusal ready_read(struct zn_curve *c, struct zn_zmtp_step *step)
 
 /* ---- listener ---- */
 
+static bool hello_open(struct zn_curve *c, const struct hello *h, uint8_t shared_key[ZN_KEY_BYTES])
+{
+    uint8_t zeros[64];
+    struct nonce n = nonce_of("CurveZMQHELLO---", h->number, NUMBER_BYTES);
+    for (size_t i = 0; i <= c->own->former_n; i++) {
+        const uint8_t *secret_key = i == 0 ? c->own->secret_key : c->own->former[i - 1];
+        if (crypto_box_beforenm(shared_key, h->dialer, secret_key) != 0 ||
+            crypto_box_open_easy_afternm(zeros, h->box, sizeof h->box, n.bytes, shared_key) != 0)
+            continue;
+        if (i == 0)
+            memcpy(c->listener_key, c->own->public_key, ZN_KEY_BYTES);
+        else
+            zn_key_derive(c->listener_key, secret_key);
+        return true;
+    }
+    return false;
+}
+
 static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct hello *h = (const struct hello *)step->in.data;
     struct short_keys keys;
     struct offer offer;
-    uint8_t zeros[64], shared_key[ZN_KEY_BYTES];
+    uint8_t shared_key[ZN_KEY_BYTES];
     if (!zn_zmtp_command_is(&step->in, "HELLO") || step->in.data_bytes != sizeof *h ||
         h->version[0] != 1)
         return ZN_REFUSED_bad_command;
-    struct nonce n = nonce_of("CurveZMQHELLO---", h->number, NUMBER_BYTES);
-    if (crypto_box_beforenm(shared_key, h->dialer, c->own->secret_key) != 0 ||
-        crypto_box_open_easy_afternm(zeros, h->box, sizeof h->box, n.bytes, shared_key) != 0)
+    if (!hello_open(c, h, shared_key))
         return ZN_REFUSED_wrong_key;
 
-    memcpy(c->their_key, c->own->public_key, ZN_KEY_BYTES);
     memcpy(keys.dialer, h->dialer, ZN_KEY_BYTES);
     zn_key_pair_generate(offer.listener, keys.listener_secret);
     zn_entropy(c->secret_key, ZN_KEY_BYTES);
-    n = nonce_random("COOKIE--", offer.cookie.random);
+    struct nonce n = nonce_random("COOKIE--", offer.cookie.random);
     crypto_secretbox_easy(offer.cookie.box, (uint8_t *)&keys, sizeof keys, n.bytes, c->secret_key);
     sodium_memzero(&keys, sizeof keys);
 
@@ -246,7 +261,7 @@ static bool vouch_holds(const struct zn_curve *c, const struct identity *who,
     return crypto_box_open_easy((uint8_t *)&vouched, who->vouch, sizeof who->vouch, n.bytes,
                                 who->dialer_long_term, keys->listener_secret) == 0 &&
            sodium_memcmp(vouched.dialer, keys->dialer, ZN_KEY_BYTES) == 0 &&
-           sodium_memcmp(vouched.listener_long_term, c->their_key, ZN_KEY_BYTES) == 0;
+           sodium_memcmp(vouched.listener_long_term, c->listener_key, ZN_KEY_BYTES) == 0;
 }
 
 /* Opens an INITIATE into `plain`, n bytes. */

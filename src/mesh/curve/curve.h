@@ -14,9 +14,10 @@
 struct zn_curve {
     /* Our key pair; used only for the handshake, during which it may be replaced. */
     const struct zn_key_pair *own;
-    /* In a dialer: the listener's expected public key. In a listener: at first our own public key,
-     * for which HELLO was sealed, and from INITIATE on the dialer's authenticated key. */
+    /* In a dialer: the listener's expected public key. In a listener, from INITIATE on: the
+     * dialer's authenticated key. */
     uint8_t their_key[ZN_KEY_BYTES];
+    uint8_t listener_key[ZN_KEY_BYTES]; /* in a listener: our key for which HELLO was sealed */
     /* Until INITIATE: the short-term secret key in a dialer, and the cookie key in a listener. From
      * INITIATE on: the session key. */
     uint8_t secret_key[ZN_KEY_BYTES];

@@ -17,7 +17,10 @@
 
 struct zn_key_pair *zn_key_pair_new(void)
 {
-    return sodium_init() < 0 ? NULL : sodium_malloc(sizeof(struct zn_key_pair));
+    struct zn_key_pair *keys = sodium_init() < 0 ? NULL : sodium_malloc(sizeof *keys);
+    if (keys)
+        *keys = (struct zn_key_pair){0};
+    return keys;
 }
 
 void zn_key_pair_free(struct zn_key_pair **keys)
@@ -26,10 +29,15 @@ void zn_key_pair_free(struct zn_key_pair **keys)
     *keys = NULL;
 }
 
+void zn_key_derive(uint8_t public_key[ZN_KEY_BYTES], const uint8_t secret_key[ZN_KEY_BYTES])
+{
+    crypto_scalarmult_base(public_key, secret_key);
+}
+
 void zn_key_pair_generate(uint8_t public_key[ZN_KEY_BYTES], uint8_t secret_key[ZN_KEY_BYTES])
 {
     zn_entropy(secret_key, ZN_KEY_BYTES);
-    crypto_scalarmult_base(public_key, secret_key);
+    zn_key_derive(public_key, secret_key);
 }
 
 void zn_secret_wipe(void *secret, size_t bytes) { sodium_memzero(secret, bytes); }

@@ -6,6 +6,7 @@
  * because a client would otherwise wait for ever.
  */
 #include "mesh/loop/node.h"
+#include "mesh/transport/limits.h"
 
 static void report_progress(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
 {
@@ -62,19 +63,45 @@ static void dispatch(zmqnet_node *node, const struct zn_event *event)
         zn_node_step(node, event);
 }
 
-/* Returns whether the bytes are a valid message. */
+static void pass_to_manager(zmqnet_node *node, const struct zn_event *event,
+                            const struct zn_blob *body)
+{
+    if (!node->manager)
+        return;
+    const struct zn_manager_message message = {
+        .from = event->from,
+        .proof = event->principal.proof,
+        .remote = zn_transport_remote(node->transport, zn_return_connection(event->from)),
+        .body = zn_blob_bytes(body) <= ZN_CLUSTER_REQUEST_MAX ? body : NULL,
+    };
+    node->manager->message(node->manager->arg, &message);
+}
+
+/* Returns whether the bytes are a valid message of a replica or a client. */
 static bool message(void *arg, zn_return_address from, const uint8_t *bytes, size_t n)
 {
     zmqnet_node *node = arg;
     struct zn_msg msg;
     if (node->relays.n > 0 && zn_relay_from_peer(node, zn_return_connection(from), bytes, n))
         return true;
-    enum zn_refusal error = zn_wire_read(node->decoder, bytes, n, &msg);
     struct zn_event event = {
         .type = ZN_EV_MSG,
         .from = from,
         .msg = &msg,
         .principal = zn_transport_principal(node->transport, zn_return_connection(from))};
+    if (event.principal.proof == ZN_PROOF_RETIRED) { /* nothing that it sends is parsed */
+        pass_to_manager(node, &event, NULL);
+        return false;
+    }
+    enum zn_refusal error = zn_wire_read(node->decoder, bytes, n, &msg);
+    bool is_guest = event.principal.proof >= ZN_PROOF_INVITED;
+    if (node->follow.is_on && error == ZN_REFUSED_NOT)
+        zn_follow_receive(node, from, &msg);
+    if (is_guest || (msg.kind == ZN_CLUSTER && (node->manager || node->follow.is_on))) {
+        pass_to_manager(node, &event, msg.kind == ZN_CLUSTER ? msg.body : NULL);
+        zn_blob_drop(&msg.body);
+        return !is_guest;
+    }
     if (error != ZN_REFUSED_NOT) {
         event = (struct zn_event){
             .type = ZN_EV_BAD,

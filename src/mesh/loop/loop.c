@@ -191,6 +191,8 @@ static void timer_arm(zmqnet_node *node)
         next_us = polls_us;
     if (node->first_delayed && node->first_delayed->due_us < next_us)
         next_us = node->first_delayed->due_us;
+    if (zn_follow_next_us(node) < next_us)
+        next_us = zn_follow_next_us(node);
     if (node->module_us < next_us)
         next_us = node->module_us;
     if (node->state != ZN_NODE_RUNNING && node->until_us < next_us)
@@ -253,6 +255,8 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
 {
     const struct zn_event tick = {.type = ZN_EV_TICK};
     zn_transport_turn(node->transport, node->now_us, events, events_n);
+    if (node->follow.is_on)
+        zn_follow_turn(node);
     run_delayed_tasks(node, node->now_us);
     commands_run_for(node, ZN_TURN_COMMANDS_US);
     drain_if_asked(node);

@@ -3,6 +3,7 @@
 sources = {
   'burst.c': [],
   'commands.c': [],
+  'follow.c': [],
   'inbound.c': [],
   'log_hints.c': [],
   'long_polls.c': [],

@@ -88,6 +88,11 @@ int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
  * a replica, whose key then grants the rights of a client. Any thread. */
 int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag);
+/* Like zmqnet_node_peers(). But a client of a managed cluster reads its file, because a client that
+ * is idle or has not been started follows no changes. Any thread; may block. */
+zmqnet_peers *zn_node_latest_peers(zmqnet_node *node);
+/* Tells the node that the program has opened a log. Must be called before the node runs. */
+void zn_node_note_log(zmqnet_node *node);
 /* Whether a client is tied to one replica by options.via. Any thread. */
 bool zn_node_has_via(const zmqnet_node *client);
 /* Returns the contact of the replica with this index, from the last peers file or

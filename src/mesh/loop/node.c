@@ -24,6 +24,7 @@
 #include "base/units.h"
 #include "mesh/core/limits.h"
 #include "mesh/curve/pair.h"
+#include "mesh/peers/keyed.h"
 #include "mesh/transport/limits.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -74,6 +75,20 @@ static int check_fd_limit(const zmqnet_node *node, struct zmqnet_diag *diag)
                         (unsigned long long)zn_fd_limit(), (unsigned long long)needed);
 }
 
+static int read_key_in_peers(const char *path, struct zn_key_pair **keys, struct zmqnet_diag *diag)
+{
+    json_t *root = NULL;
+    *keys = zn_key_pair_new();
+    int rc = *keys ? zn_keyed_peers_read(path, &root, (*keys)->secret_key, diag) : ZMQNET_ENOMEM;
+    json_decref(root);
+    if (rc == 0) {
+        zn_key_derive((*keys)->public_key, (*keys)->secret_key);
+        return 0;
+    }
+    zn_key_pair_free(keys);
+    return diag->code = rc == ZMQNET_ENOMEM ? rc : ZMQNET_ESECURITY;
+}
+
 int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const char *path,
                       struct zn_key_pair **keys, struct zmqnet_diag *diag)
 {
@@ -81,6 +96,8 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
     *keys = NULL;
     if (node->data_dir && !*node->local_replica) /* it never uses the network */
         return 0;
+    if (peers->managed.path[0] && peers->security == ZMQNET_SECURITY_REQUIRED)
+        return read_key_in_peers(peers->managed.path, keys, diag);
     if (!path && peers->security != ZMQNET_SECURITY_REQUIRED)
         return 0;
     if (!path)
@@ -316,6 +333,7 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
     shared_open(node);
     node->peers = zn_peers_ref(peers);
     node->file = zn_peers_ref(peers);
+    node->follow.is_on = peers->managed.path[0] && (!o->data_dir || o->local_replica);
     int rc = contact ? pin_self(node, contact, diag) : 0;
     if (rc == 0)
         rc = options_read(node, o, diag);
@@ -338,7 +356,52 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
 int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
                  struct zmqnet_diag *diag)
 {
+    if (o->name && peers->managed.is_on)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "this file was written by a managed cluster, and only clients can use "
+                            "it as their peers file. Start the replica without a peers file");
     return open_node(out, peers, NULL, NULL, o, diag);
+}
+
+int zn_node_open_with_keys(zmqnet_node **out, const zmqnet_peers *peers,
+                           const struct zn_key_pair *keys, const struct zmqnet_options *o,
+                           struct zmqnet_diag *diag)
+{
+    struct zn_key_pair *copy = zn_key_pair_new();
+    if (!copy)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "cannot open the node: out of memory");
+    *copy = *keys;
+    return open_node(out, peers, NULL, copy, o, diag);
+}
+
+void zn_node_set_manager(zmqnet_node *node, const struct zn_manager *manager)
+{
+    node->manager = manager;
+}
+
+const struct zn_manager *zn_node_manager(const zmqnet_node *node) { return node->manager; }
+
+void zn_node_suspend(zmqnet_node *node, bool is_suspended) { node->is_suspended = is_suspended; }
+
+void zn_node_note_log(zmqnet_node *node) { node->has_logs = true; }
+
+zmqnet_peers *zn_node_latest_peers(zmqnet_node *node)
+{
+    zmqnet_peers *latest = NULL;
+    zn_mutex_lock(&node->lock);
+    const zmqnet_peers *file = zn_peers_ref(node->file);
+    zn_mutex_unlock(&node->lock);
+    const struct zn_managed *managed = &file->managed;
+    if (node->follow.is_on && zmqnet_peers_load(managed->path, &latest, NULL, 0, NULL) == 0) {
+        /* A client may be unable to update a file of its own. */
+        enum zn_kinship kinship = zn_lineage_compare(&latest->managed.lineage, &managed->lineage);
+        if (managed->machine[0] || kinship == ZN_KIN_NEWER || kinship == ZN_KIN_DESCENDANT) {
+            zn_peers_drop(&file);
+            return latest;
+        }
+    }
+    zmqnet_peers_free(&latest);
+    return (zmqnet_peers *)(uintptr_t)file; /* only the number of references may change */
 }
 
 bool zn_node_has_via(const zmqnet_node *client) { return client->via_name[0] != '\0'; }
@@ -350,10 +413,14 @@ int zn_node_open_sibling(zmqnet_node **out, zmqnet_node *client, struct zmqnet_o
     if (!options.via && client->via >= 0)
         options.via = client->via_name;
     options.data_dir = client->data_dir;
-    options.local_replica = *client->local_replica ? client->local_replica : NULL;
+    const zmqnet_peers *file = zn_node_latest_peers(client);
+    char local_replica[ZN_NAME_MAX + 1];
     zn_mutex_lock(&client->lock);
-    const zmqnet_peers *file = zn_peers_ref(client->file);
-    bool has_keys = client->keys != NULL;
+    bool is_beside_machine = client->follow.is_on && file->managed.machine[0];
+    stpcpy(local_replica, client->local_replica);
+    if (local_replica[0])
+        options.local_replica = is_beside_machine ? file->managed.machine : local_replica;
+    bool has_keys = client->keys && !is_beside_machine; /* whose key may have changed, too */
     struct zn_key_pair *keys = has_keys ? zn_key_pair_new() : NULL;
     if (keys)
         *keys = *client->keys;
@@ -536,6 +603,8 @@ static void take_ownership(zmqnet_node *node)
     zn_transport_close_on_fork(node->transport);
     if (node->module)
         node->module->close_on_fork(node->module->arg);
+    if (node->manager)
+        node->manager->begin(node->manager->arg);
 }
 
 int zn_node_begin(zmqnet_node *node, bool thread)
@@ -573,6 +642,7 @@ static int reopen_after_fork(zmqnet_node *node)
     node->flush_due = false;
     node->out = (struct zn_actions){0};
     node->long_polls = (struct zn_long_polls){0};
+    node->follow.offered = NULL;
     node->mesh = NULL;
     node->decoder = NULL;
     int rc = components_open(node, NULL, &diag);
@@ -654,6 +724,7 @@ void zn_node_free(zmqnet_node **handle)
     free(node->heard);
     free(node->data_dir);
     zn_peers_drop(&node->pinned);
+    zmqnet_peers_free(&node->follow.offered);
     pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);
     free(node);

@@ -9,6 +9,7 @@
  *   loop.c           the turn: clock, sockets, commands, timers, flush; the thread; shutdown
  *   inbound.c        bytes -> messages -> events of the mesh
  *   relay.c          serves clients of the local socket that have no peers file and no key
+ *   follow.c         a client follows the changes of a managed cluster
  *   update.c         reloading the peers file and the keys
  *   post.c           messages of the replicated log
  *   outbound.c       steps of the mesh; its actions -> bytes -> connections; running the handler
@@ -37,8 +38,10 @@
 #include "mesh/core/mesh.h"
 #include "mesh/loop/burst.h"
 #include "mesh/loop/commands.h"
+#include "mesh/loop/follow.h"
 #include "mesh/loop/limits.h"
 #include "mesh/loop/long_polls.h"
+#include "mesh/loop/manager.h"
 #include "mesh/loop/module.h"
 #include "mesh/loop/queue.h"
 #include "mesh/loop/relay.h"
@@ -111,8 +114,10 @@ struct zmqnet_node {
     int via;
     /* A client's only coordinator, from options.via; "": any replica may coordinate. */
     char via_name[ZN_NAME_MAX + 1];
-    char *data_dir;                      /* a client's options.data_dir, made absolute; or NULL */
-    char local_replica[ZN_NAME_MAX + 1]; /* from options.local_replica; "": none */
+    char *data_dir; /* a client's options.data_dir, made absolute; or NULL */
+    char local_replica
+        [ZN_NAME_MAX +
+         1]; /* from options.local_replica; "": none. follow.c changes it, under `lock`. */
     uint64_t memory_bytes;
     struct zn_scale scale;
     size_t message_max;
@@ -126,6 +131,7 @@ struct zmqnet_node {
     struct zn_logger callbacks_logger;
     struct zn_channel channels[ZN_CHANNELS_MAX];
     size_t channels_n;
+    const struct zn_manager *manager; /* NULL unless this is a machine of a managed cluster */
 
     /* Any thread. */
     struct zn_commands commands;
@@ -191,6 +197,9 @@ struct zmqnet_node {
     struct zn_post post;
     struct zn_long_polls long_polls;
     struct zn_relays relays;
+    struct zn_follow follow;
+    bool is_suspended; /* see zn_node_suspend() */
+    bool has_logs;     /* the program has opened a log; constant while the node runs */
     struct zn_burst burst;
     struct zn_revoked revoked;
     struct {

@@ -77,4 +77,6 @@ void zn_node_notify(zmqnet_node *node, const struct zn_notification *n)
                         has_cause ? " cause=\"" : "", has_cause ? zmqnet_cause_text(n->cause) : "",
                         has_cause ? "\"" : "", at, address, failed);
     emit_event(node, n);
+    if (node->manager && (n->state || n->id == ZN_NOTIFICATION_CONFIG_DIFFERS))
+        node->manager->peers_changed(node->manager->arg);
 }

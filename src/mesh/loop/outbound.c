@@ -73,6 +73,15 @@ void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id
     (void)!zn_transport_send(node->transport, to, &refusal);
 }
 
+void zn_node_answer_manager(zmqnet_node *node, zn_return_address to, const char *text, bool closes)
+{
+    struct zn_blob body = {.refs = 1, .data = (uint8_t *)(uintptr_t)text, .bytes = strlen(text)};
+    (void)!zn_transport_send(node->transport, to,
+                             &(struct zn_msg){.kind = ZN_CLUSTER, .body = &body});
+    if (closes)
+        zn_transport_drop(node->transport, zn_return_connection(to));
+}
+
 /* Sends the message of the first action to the connections of all n actions. */
 static void send_to_all(zmqnet_node *node, const struct zn_action *first, size_t n)
 {
@@ -138,9 +147,11 @@ static int refuse_unhandled(zmqnet_node *node, uint64_t token)
 
 static int handle(zmqnet_node *node, const struct zn_action *a)
 {
+    if (node->is_suspended && a->channel != ZMQNET_CHANNEL_LOG)
+        return ZMQNET_CODE_TRY_ANOTHER;
     if (a->channel == 0) {
         if (!node->options.handler)
-            return node->module ? refuse_unhandled(node, a->message.token) : 0;
+            return node->has_logs ? refuse_unhandled(node, a->message.token) : 0;
         return node->options.handler(node, &a->message, node->options.handler_arg);
     }
     for (size_t i = 0; i < node->channels_n; i++) {

@@ -93,19 +93,25 @@ zmqnet_receipt *zmqnet_receipt_copy(const zmqnet_receipt *from)
 /* The mesh knows nothing of a replicated log. */
 const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_mesh)
 {
-    if (!node->module)
-        return of_mesh;
     node->view.status = *of_mesh;
+    if (node->manager)
+        node->manager->describe(node->manager->arg, &node->view.status);
+    if (!node->module)
+        return &node->view.status;
     node->view.status.logs_n =
         node->module->status(node->module->arg, node->view.logs, of_mesh->peers, of_mesh->peers_n);
     node->view.status.logs = node->view.logs;
     return &node->view.status;
 }
 
+const zmqnet_status *zn_node_own_status(zmqnet_node *node)
+{
+    return zn_node_status(node, zn_mesh_status(node->mesh, node->now_us));
+}
+
 void zn_node_report_status(zmqnet_node *node, struct zn_pending *p)
 {
-    const zmqnet_status *status = zn_node_status(node, zn_mesh_status(node->mesh, node->now_us));
-    zmqnet_status *copy = zn_status_copy(status);
+    zmqnet_status *copy = zn_status_copy(zn_node_own_status(node));
     p->got_status(node, copy ? 0 : ZMQNET_ENOMEM, copy, ZMQNET_CAUSE_NONE, p->arg);
 }
 

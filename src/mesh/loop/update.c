@@ -117,6 +117,20 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     return describe_fault(node, fault, update.name, r->diag);
 }
 
+int zn_node_install(zmqnet_node *node, const zmqnet_peers *file, const struct zn_key_pair *keys,
+                    struct zmqnet_diag *diag)
+{
+    struct zn_update_request r = {
+        .file = file, .keys = zn_key_pair_new(), .force = true, .diag = diag};
+    if (!r.keys)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "%s", zmqnet_error_text(ZMQNET_ENOMEM));
+    *r.keys = *keys;
+    int rc = zn_node_update(node, &r);
+    if (rc != 0)
+        zn_key_pair_free(&r.keys);
+    return rc;
+}
+
 /* ---- replicas that the replicated log needs ---- */
 
 static bool has_pinned(const zmqnet_node *node, const struct zn_contact *contacts, size_t n)
@@ -133,7 +147,9 @@ static bool has_pinned(const zmqnet_node *node, const struct zn_contact *contact
 
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n)
 {
-    if (has_pinned(node, contacts, n))
+    /* A managed cluster lists a machine until no log needs it. Any other contact in a log is from an
+     * old configuration, and its key is retired. */
+    if (node->manager || has_pinned(node, contacts, n))
         return 0;
     const zmqnet_peers *pinned = zn_contacts_to_peers(contacts, n);
     if (!pinned)

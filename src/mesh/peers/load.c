@@ -65,6 +65,18 @@ int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat
     return ZMQNET_ECONFIG;
 }
 
+/* The node reads the secret key from the file, and then checks who else can read the file. */
+static int keep_path(const char *path, zmqnet_peers **peers, struct zn_diagnostics *diags)
+{
+    memset(*peers + 1, 0, (*peers)->text_bytes);
+    (*peers)->text_bytes = 0;
+    if (zn_file_absolute(path, (*peers)->managed.path) == 0)
+        return 0;
+    zmqnet_peers_free(peers);
+    zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s. Use an absolute path", strerror(errno));
+    return ZMQNET_ECONFIG;
+}
+
 static int load(const char *path, zmqnet_peers **peers, struct zn_diagnostics *diags)
 {
     struct stat file;
@@ -74,6 +86,8 @@ static int load(const char *path, zmqnet_peers **peers, struct zn_diagnostics *d
     if (rc == 0)
         rc = parse(text, n, peers, diags);
     free(text);
+    if (rc == 0 && (*peers)->managed.is_on)
+        return keep_path(path, peers, diags);
     /* Without keys nothing in the file is trusted. */
     if (rc != 0 || (*peers)->security == ZMQNET_SECURITY_NONE ||
         !zn_file_fault(&file, path, ZN_FILE_SETTINGS, fault))

@@ -3,6 +3,8 @@
 sources = {
   'contact.c': [],
   'diagnostics.c': ['cold'],
+  'keyed.c': ['cold'],
+  'managed.c': ['cold'],
   'load.c': ['cold'],
   'parse.c': ['cold'],
   'peers.c': [],

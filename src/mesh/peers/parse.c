@@ -30,8 +30,8 @@
 
 /* The keys of each kind of object. get() reads no others, so these lists cannot fall behind. Only
  * the legacy program uses "updated" and "host". */
-static const char *const root_keys[] = {"replicas", "clients", "logs", "mesh",
-                                        "security", "info",    NULL};
+static const char *const root_keys[] = {"replicas", "clients",         "logs", "mesh", "security",
+                                        "info",     ZN_MANAGED_MEMBER, NULL};
 static const char *const info_keys[] = {"num_replicas", "updated", NULL};
 static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key", "log",
                                            "lead", "pid",     "host",   "zone", NULL};
@@ -53,7 +53,8 @@ struct reader {
     zmqnet_peers *peers;
     const json_t *object;     /* being read; a value that is no object has no keys */
     const char *const *known; /* the keys that it may have */
-    char path[32];            /* "replicas[1]."; "": the root */
+    bool is_managed;
+    char path[32]; /* "replicas[1]."; "": the root */
 };
 
 static const json_t *get(const struct reader *r, const char *key)
@@ -216,6 +217,29 @@ static const char *split_address(struct zn_peers_replica *replica, const char *a
     return keep_host(replica, address, host_bytes);
 }
 
+bool zn_host_port_parse(const char *text, uint16_t port, struct zn_host_port *out)
+{
+    struct zn_peers_replica replica = {.shown.port = port};
+    size_t n = strlen(text);
+    bool has_brackets = n > 2 && text[0] == '[' && text[n - 1] == ']';
+    bool has_port = text[0] == '[' ? !has_brackets : strchr(text, ':') == strrchr(text, ':');
+    if (port == 0 || (has_port && strchr(text, ':'))) {
+        if (split_address(&replica, text))
+            return false;
+    } else if (keep_host(&replica, text + has_brackets, has_brackets ? n - 2 : n)) {
+        return false;
+    }
+    stpcpy(out->host, replica.host);
+    out->port = replica.shown.port;
+    return true;
+}
+
+void zn_host_port_write(const struct zn_host_port *address, char text[ZN_ENDPOINT_MAX + 1])
+{
+    snprintf(text, ZN_ENDPOINT_MAX + 1, strchr(address->host, ':') ? "[%s]:%u" : "%s:%u",
+             address->host, (unsigned)address->port);
+}
+
 /* "address", or else "ipaddr" and "port". */
 static void read_address(const struct reader *r, struct zn_peers_replica *replica)
 {
@@ -240,7 +264,8 @@ static void read_address(const struct reader *r, struct zn_peers_replica *replic
         zn_diagnostics_add(r->diags, 0, 0, 0,
                            "%sport: %d differs from the port in \"address\", so port %d is used",
                            r->path, (int)port, replica->shown.port);
-    for (size_t k = 0; !wrong && &r->peers->replicas[k] < replica; k++)
+    /* In a managed cluster, a new machine may have taken over the address of a dead one. */
+    for (size_t k = 0; !wrong && !r->is_managed && &r->peers->replicas[k] < replica; k++)
         if (r->peers->replicas[k].shown.port == replica->shown.port &&
             strcasecmp(r->peers->replicas[k].host, replica->host) == 0)
             refuse(r, key, "is also the address of replicas[%zu]. Each address must be unique", k);
@@ -457,7 +482,7 @@ static void suggest_key(const char *const *known, const char *key, char *out, si
         return;
     }
     size_t n = (size_t)snprintf(out, capacity, "The known keys are %s", known[0]);
-    for (size_t i = 1; known[i]; i++) {
+    for (size_t i = 1; known[i] && strcmp(known[i], ZN_MANAGED_MEMBER) != 0; i++) {
         assert(n < capacity);
         n += (size_t)snprintf(out + n, capacity - n, ", %s", known[i]);
     }
@@ -616,7 +641,12 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
     int rc = zn_peers_json(text, text_bytes, diags, &root);
     if (rc != 0)
         return rc;
-    const struct reader r = {.diags = diags, .peers = peers, .object = root, .known = root_keys};
+    const json_t *managed = json_object_get(root, ZN_MANAGED_MEMBER);
+    const struct reader r = {.diags = diags,
+                             .peers = peers,
+                             .object = root,
+                             .known = root_keys,
+                             .is_managed = managed != NULL};
     read_list(&r, "replicas", replica_keys, 1, ZN_REPLICAS_MAX, &peers->n, read_replica);
     check_number(&r);
     check_members(&r);
@@ -628,6 +658,9 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
     if (get(&r, "logs"))
         read_list(&r, "logs", log_keys, 0, ZN_RAFT_LOGS_MAX, &peers->logs_n, read_log);
     read_security(&r);
+    if (managed && !zn_managed_read(managed, peers))
+        zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0,
+                           ZN_MANAGED_MEMBER ": damaged. Use the file as the cluster wrote it");
     check_keys(&r);
     json_decref(root);
     return diags->errors_n > 0 ? ZMQNET_ECONFIG : 0;

@@ -49,10 +49,13 @@ static uint64_t hash_keys(uint64_t h, const struct zn_keys *keys)
     return hash_text(h, "\n");
 }
 
-static uint64_t hash_replica(uint64_t h, const struct zn_peers_replica *replica)
+/* The machines of a managed cluster may know a replica by different addresses. */
+static uint64_t hash_replica(uint64_t h, const struct zn_peers_replica *replica, bool is_managed)
 {
     const struct zmqnet_replica *r = &replica->shown;
-    h = hash_text(h, "%s%c%s%c%u", r->name, 0, r->host, 0, (unsigned)r->port);
+    h = hash_text(h, "%s", r->name);
+    if (!is_managed)
+        h = hash_text(h, "%c%s%c%u", 0, r->host, 0, (unsigned)r->port);
     if (r->role != ZMQNET_ROLE_MEMBER)
         h = hash_text(h, "%c%s", 0, zmqnet_role_name(r->role));
     if (r->lead != 0)
@@ -104,10 +107,11 @@ static void hash_all(zmqnet_peers *peers)
     sort(peers, peers->n, peers->clients_n, clients);
     for (size_t i = 0; i < peers->n; i++) {
         const struct zn_peers_replica *replica = &peers->replicas[peers->sorted[i]];
-        hash = hash_replica(hash, replica);
+        hash = hash_replica(hash, replica, peers->managed.is_on);
         keys_hash =
             hash_keys(hash_text(keys_hash, "%s", replica->shown.name), &replica->owner.keys);
-        peers->names_hash = hash_text(peers->names_hash, "%s\n", replica->shown.name);
+        peers->names_hash = hash_text(peers->names_hash, "%s%s\n", replica->shown.name,
+                                      replica->is_joining ? " joining" : "");
     }
     for (size_t i = 0; i < peers->clients_n; i++) {
         const struct zn_owner *client = &peers->clients[clients[i]];
@@ -124,6 +128,11 @@ static void hash_all(zmqnet_peers *peers)
     }
     for (size_t i = 0; i < peers->logs_n; i++)
         hash = hash_log(hash, peers, &peers->logs[i]);
+    const struct zn_lineage *lineage = &peers->managed.lineage;
+    if (lineage->epochs_n > 0)
+        hash = hash_text(hash, "cluster%c%016llx%c%llu\n", 0,
+                         (unsigned long long)lineage->epochs[lineage->epochs_n - 1], 0,
+                         (unsigned long long)lineage->version);
     peers->hash = hash;
     peers->keys_hash = peers->security == ZMQNET_SECURITY_NONE ? 0 : keys_hash;
 }
@@ -155,6 +164,7 @@ void zn_peers_complete(zmqnet_peers *peers)
                  strchr(r->host, ':') ? "tcp://[%s]:%u" : "tcp://%s:%u", r->host,
                  (unsigned)r->shown.port);
         point_to_texts(r);
+        peers->joining_n += r->is_joining;
     }
     qsort(peers->logs, peers->logs_n, sizeof *peers->logs, compare_logs);
     hash_all(peers);
@@ -264,6 +274,20 @@ static int find_key(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES])
     return unlisted;
 }
 
+static bool find_guest(const struct zn_managed *managed, const uint8_t key[ZN_KEY_BYTES],
+                       struct zn_principal *owner)
+{
+    for (const struct zn_guest *g = managed->guests; g < managed->guests + managed->guests_n; g++) {
+        if (memcmp(g->key, key, ZN_KEY_BYTES) != 0)
+            continue;
+        *owner = (struct zn_principal){.proof = g->is_retired ? ZN_PROOF_RETIRED : ZN_PROOF_INVITED,
+                                       .key = zn_le64_get(key),
+                                       .owner = zn_le64_get(key) & ~ZN_OWNER_LOCAL};
+        return true;
+    }
+    return false;
+}
+
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
                     struct zn_principal *owner)
 {
@@ -274,7 +298,7 @@ bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
     }
     int found = find_key(peers, key);
     if (found < 0)
-        return false;
+        return find_guest(&peers->managed, key, owner);
     const struct zn_owner *o = zn_peers_at(peers, (size_t)found);
     bool is_replica = (size_t)found < peers->n;
     /* All keys of an owner are the same owner, at every replica. */

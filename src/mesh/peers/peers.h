@@ -5,9 +5,11 @@
  * Each file of mesh/peers/ calls only files further down; `make tidy` enforces the order.
  *
  *   load.c         from a path or a text to a zmqnet_peers
+ *   keyed.c        the file of a machine or a client of a managed cluster
  *   contact.c      one replica's name, address and keys, without a file
  *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
+ *   managed.c      what the peers file of a managed cluster adds
  *   zones.c        warnings about how shards are spread over zones
  *   placement.c    the shard of a key, the replicas of a shard, and the roles in a log
  *   peers.c        derived fields, lookups, reference counting
@@ -25,6 +27,7 @@
 #include "base/limits.h"
 #include "base/set.h"
 #include "mesh/peers/limits.h"
+#include "mesh/peers/managed.h"
 #include "zmqnet.h"
 
 /* FNV-1a 64. */
@@ -51,6 +54,8 @@ struct zn_peers_replica {
     char zone[ZN_NAME_MAX + 1]; /* "": none */
     /* The file sets shown.role explicitly, so the default for the position does not apply. */
     bool names_role;
+    /* The replica is joining a managed cluster, and takes part in no broadcast yet. */
+    bool is_joining;
 };
 
 /* An entry of "logs": a named log that is sharded, or whose members differ from what the roles of
@@ -74,6 +79,12 @@ enum zn_proof {
     /* No key is needed, because the other side may write to the data directory: it has connected to
      * the local socket. It is a client with the rights in `may`. */
     ZN_PROOF_LOCAL,
+    /* The remaining proofs exist only in a managed cluster, and never reach the mesh. */
+    ZN_PROOF_INVITED, /* the key of an invitation */
+    ZN_PROOF_RETIRED, /* the former key of a machine */
+    /* A listed machine or client that has dialled a former key of ours. That key may be stolen, so
+     * the connection serves only to hand over the present document. */
+    ZN_PROOF_OUTDATED,
 };
 
 /* A bit in an owner number. It marks an address that is not globally unique, such as a loopback
@@ -95,6 +106,7 @@ struct zmqnet_peers {
     /* Replica slots, 1..ZN_REPLICAS_MAX; after zn_peers_place() some slots may be free. */
     size_t n;
     size_t members_n; /* the replicas that the file lists; equals n in a file as read */
+    size_t joining_n; /* those of them that are joining */
     /* Replicas outside the file whose connections are kept; see zn_peers_place(). */
     struct zn_set unlisted;
     /* FNV-1a 64 hashes (docs/reference/wire.md). `hash` covers everything that is read from the
@@ -114,8 +126,9 @@ struct zmqnet_peers {
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
     size_t logs_n;
     struct zn_peers_log logs[ZN_RAFT_LOGS_MAX]; /* sorted by name, in byte order */
+    struct zn_managed managed;
     /* The JSON that was parsed, in the same allocation. It is empty unless this is a file as
-     * read. */
+     * read, and also if the file contains a secret key. */
     const char *text;
     size_t text_bytes;
 };

@@ -27,9 +27,9 @@
 
 #include "base/units.h"
 #include "mesh/transport/connection.h"
+#include "mesh/transport/exchange.h"
 #include "mesh/transport/internal.h"
 #include "mesh/transport/limits.h"
-#include "mesh/transport/local.h"
 #include "mesh/transport/security.h"
 #include "os/poller.h"
 #include "os/socket.h"

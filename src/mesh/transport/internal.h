@@ -9,7 +9,8 @@
  *   send.c        from a message to the bytes of a connection; backpressure
  *   listener.c    listening sockets; accepting
  *   dialer.c      connecting to peers
- *   local.c       connecting to a local socket; asking its replica for the peers file
+ *   local.c       asks the replica at a local socket for its peers file
+ *   exchange.c    one message and its answer, without a node; connecting to a local socket
  *   mtu_probe.c   whether a path still loses large packets
  *   security.c    authenticates connections by their keys
  *   connection.c  the life cycle, role and memory of a connection

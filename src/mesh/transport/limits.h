@@ -95,4 +95,7 @@
 #define ZN_SIZE_CLIENT_BUFFERS ZN_SCALED(ZN_CLIENT_BYTES_MAX, 3)
 #define ZN_SIZE_CLIENT_ALLOWANCES ZN_SCALED(ZN_CLIENTS_MAX *ZN_CLIENT_QUOTA_BYTES, 4)
 
+/* The longest request to the cluster module of a managed machine, in bytes. */
+#define ZN_CLUSTER_REQUEST_MAX (32u << 10)
+
 #endif

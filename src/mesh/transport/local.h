@@ -11,8 +11,8 @@
 #include "base/limits.h"
 #include "zmqnet.h"
 
-/* Returns a connected descriptor, or -1 with errno. Never waits for the replica. */
-int zn_local_connect(const char *data_dir);
+/* Describes the errno of a failed exchange. Returns one of the errors of zn_local_ask(). */
+int zn_local_explain(const char *data_dir, int error, struct zmqnet_diag *diag);
 
 /* What the replica in a data directory says about itself. */
 struct zn_local_replica {

@@ -5,6 +5,7 @@ sources = {
   'connection.c': [],
   'dialer.c': ['cold'],
   'envelope.c': [],
+  'exchange.c': ['cold'],
   'flow.c': [],
   'listener.c': ['cold'],
   'local.c': ['cold'],

@@ -12,10 +12,12 @@
 #include "mesh/transport/security.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
 #include "mesh/transport/limits.h"
+#include "os/socket.h"
 
 static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
 
@@ -46,6 +48,13 @@ void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t 
     zn_conn_answer(t, c);
 }
 
+static bool has_dialled_former_key(const struct zn_transport *t, const struct zn_conn *c)
+{
+    const zmqnet_peers *peers = t->config.peers;
+    return peers->managed.is_on && c->peer < 0 && is_keyed(c) &&
+           !zn_keys_have(&peers->replicas[t->config.self].owner.keys, c->curve.listener_key);
+}
+
 static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
 {
     uint64_t origin = c->principal.origin;
@@ -55,6 +64,8 @@ static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
         c->principal = (struct zn_principal){.proof = ZN_PROOF_LOCAL, .may = ZMQNET_RIGHT_OPERATE};
     else
         known = zn_peers_owner(t->config.peers, key, &c->principal);
+    if (known && c->principal.proof < ZN_PROOF_INVITED && has_dialled_former_key(t, c))
+        c->principal.proof = ZN_PROOF_OUTDATED;
     if (!is_keyed(c))
         c->principal.owner = zn_address_owner(&c->address);
     c->principal.origin = origin;
@@ -70,6 +81,11 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
     /* After the dial began, another peers file may have given the key to somebody else. */
     if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
         return ZN_REFUSED_unknown_key;
+    /* These stay unauthenticated connections, so they take nothing from the clients. */
+    if (who->proof >= ZN_PROOF_INVITED) {
+        c->zmtp.frame_max = ZN_CLUSTER_REQUEST_MAX;
+        return ZN_REFUSED_NOT;
+    }
     /* Beyond clients_max a client keeps its role, gets the answer to its first message, and is
      * closed. */
     c->bucket = zn_quota_bucket(&t->quota_hash, who->owner);
@@ -99,6 +115,17 @@ struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_conn
     static const struct zn_principal nobody = {.proof = ZN_PROOF_CLIENT, .may = ZMQNET_RIGHT_NONE};
     const struct zn_conn *c = zn_conn_find(t, number);
     return c ? c->principal : nobody;
+}
+
+struct zn_remote zn_transport_remote(const struct zn_transport *t, zn_connection number)
+{
+    const struct zn_conn *c = zn_conn_find(t, number);
+    struct zn_remote remote = {0};
+    if (c && is_keyed(c)) {
+        memcpy(remote.key, c->curve.their_key, ZN_KEY_BYTES);
+        (void)zn_socket_addresses(c->fd, &remote.here, &remote.there);
+    }
+    return remote;
 }
 
 bool zn_security_reauthorize(const struct zn_transport *t, struct zn_conn *c)

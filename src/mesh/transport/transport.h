@@ -28,6 +28,7 @@
 #include "base/scale.h"
 #include "mesh/core/mesh.h"
 #include "mesh/curve/pair.h"
+#include "os/address.h"
 
 struct zn_transport_sink {
     void *arg;
@@ -102,6 +103,13 @@ void zn_transport_undial(struct zn_transport *t, int peer);
 /* Returns the remote side of a connection, as authenticated by its key. For a closed connection,
  * returns a client without rights. */
 struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection c);
+/* What the cluster module must know about an open connection, beyond its principal. */
+struct zn_remote {
+    uint8_t key[ZN_KEY_BYTES]; /* all zero without a key */
+    union zn_address here, there;
+};
+
+struct zn_remote zn_transport_remote(const struct zn_transport *t, zn_connection c);
 /* Switches to a different peers file, and perhaps to a different key pair for this node. Each
  * replica must have the same index as before. Closes the connections whose keys were removed, and
  * notifies the sink. All other connections stay open, even if the peer's address has changed. */

@@ -53,7 +53,7 @@ static size_t status_size_max(const zmqnet_status *s)
     }
     if (functions_n > ZN_STATUS_FUNCTIONS_MAX)
         functions_n = ZN_STATUS_FUNCTIONS_MAX;
-    return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
+    return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX + STRING_MAX_LONG_TEXT +
            s->logs_n * (2 * sizeof *s->logs + STRINGS_MAX(ZN_LOG_FIELDS)) +
            members_n * (2 * sizeof *s->logs->members + STRINGS_MAX(ZN_MEMBER_FIELDS)) +
            functions_n * (2 * sizeof *s->logs->functions + STRINGS_MAX(ZN_FUNCTION_FIELDS)) +
@@ -486,6 +486,7 @@ static __attribute__((cold, noinline)) void read_status(struct zn_decoder *d, st
     if (!d->msg->status)
         *m = (zmqnet_status){.name = "",
                              .unlisted = "",
+                             .cluster_problem = "",
                              .peers = d->peers,
                              .counters = d->counters,
                              .heard = d->heard,

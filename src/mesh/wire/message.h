@@ -43,6 +43,7 @@ enum zn_kind {
     ZN_BYE,
     ZN_PART,      /* the next chunk of a long message */
     ZN_LONG_POLL, /* a blocking query (mesh/loop/long_polls.h) */
+    ZN_CLUSTER,   /* for the cluster module (src/cluster); never reaches the mesh */
     ZN_KINDS,     /* how many; not a kind */
 };
 

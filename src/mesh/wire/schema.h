@@ -72,7 +72,9 @@
     FIELD(LIST,         9, logs)            \
     FIELD(FIXED64,     10, peers_hash)      \
     FIELD(FIXED64,     11, keys_hash)       \
-    FIELD(NAMES,       12, unlisted)
+    FIELD(NAMES,       12, unlisted)        \
+    FIELD(NUMBER,      13, cluster_problem_code) \
+    FIELD(LONG_TEXT,   14, cluster_problem)
 
 #define ZN_PEER_FIELDS(FIELD)               \
     FIELD(NAME,         1, name)            \

@@ -101,3 +101,20 @@ void zn_census_free(struct zn_census *census)
     free(census->rows);
     *census = (struct zn_census){0};
 }
+
+bool zn_census_finds_data(const struct zn_store *store)
+{
+    static const enum zn_record_kind kinds[] = {
+        ZN_RECORD_OUTCOME_BYTES, ZN_RECORD_CURSOR,  ZN_RECORD_OUTCOME_BY_TIME,
+        ZN_RECORD_INDEX,         ZN_RECORD_OUTCOME, ZN_RECORD_MANIFEST,
+        ZN_RECORD_LEDGER,        ZN_RECORD_QUEUE,   ZN_RECORD_REVISION,
+        ZN_RECORD_SCHEMA,        ZN_RECORD_ITEM,
+    };
+    uint64_t n = zn_store_count(store, &(struct zmqnet_key_range){0});
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+        n -= zn_store_count_kind(store, kinds[i]);
+    struct zn_item item = {0};
+    while (n == 0 && zn_item_next(store, "", item.id, &item))
+        n = item.kind != ZN_WORK_PERIODIC;
+    return n > 0;
+}

@@ -25,4 +25,8 @@ bool zn_census_take(struct zn_census *census, const struct zn_store *store,
                     const struct zn_release *release, uint64_t now_us);
 void zn_census_free(struct zn_census *census);
 
+/* Returns whether the program has stored a record, a timer or a task. A new service has only the
+ * core's own records, and the timers of its periodic commands. */
+bool zn_census_finds_data(const struct zn_store *store);
+
 #endif

@@ -53,6 +53,12 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
     return 0;
 }
 
+int zn_address_list_own(union zn_address *out)
+{
+    address_set(out, sim_this_machine(), 0);
+    return 1;
+}
+
 /* ---- the descriptor ---- */
 
 static uint32_t socket_readiness(const void *object)

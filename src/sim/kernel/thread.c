@@ -3,6 +3,7 @@
 #include "os/thread.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #include "os/program.h"
 #include "os/signals.h"
@@ -86,6 +87,11 @@ void zn_sigterm_release(void)
 bool zn_sigterm_is_pending(void) { return sim_this_process()->held_sigterm != NULL; }
 
 /* os/program.h. A simulated process has no environment, and no standard error. */
+
+void zn_program_host_name(char *name, size_t size)
+{
+    snprintf(name, size, "%s", sim_this_machine()->name);
+}
 
 const char *zn_program_variable(const char *name)
 {

@@ -74,6 +74,28 @@ const struct zn_option zn_option_rows[] = {
      1, YEAR_US},
     {"listen", 0, TEXT, ON(serve), AT(listen), "ADDRESS[:PORT]", NULL,
      "listen on this address (default: from the peers file)", 0, 0},
+    {"create", 0, FLAG, ON(serve), AT(create), NULL, NULL,
+     "with --data: start a managed cluster, which needs no peers file", 0, 0},
+    {"join", 0, TEXT, ON(serve), AT(join), "TOKEN", NULL,
+     "with --data: join a managed cluster (safer in ZMQNET_JOIN)", 0, 0},
+    {"join", 0, TEXT, ON(cluster), AT(join), "TOKEN", NULL,
+     "join: the token, if it is not an argument (safer in ZMQNET_JOIN)", 0, 0},
+    {"set-aside", 0, FLAG, ON(serve) | ON(cluster), AT(set_aside), NULL, NULL,
+     "join even if there is data, and keep that data in another directory", 0, 0},
+    {"advertise", 0, TEXT, ON(serve), AT(advertise), "HOST[:PORT]", NULL,
+     "where the other machines of a managed cluster reach this one", 0, 0},
+    {"data", 0, TEXT, ON(cluster), AT(data), "DIR", NULL,
+     "the directory of the running machine", 0, 0},
+    {"name", 'n', TEXT, ON(cluster), AT(name), "NAME", NULL,
+     "join: the machine's name in the new cluster", 0, 0},
+    {"role", 0, TEXT, ON(cluster), AT(role), "ROLE", NULL,
+     "invite: member, observer, witness or none (default: the first 7 vote)", 0, 0},
+    {"stolen", 0, FLAG, ON(cluster), AT(stolen), NULL, NULL,
+     "remove: retire the key at once, and cancel all invitations", 0, 0},
+    {"may", 0, TEXT, ON(cluster), AT(may), "RIGHT", "send",
+     "grant: status, read, send or operate", 0, 0},
+    {"timeout", 't', DURATION, ON(cluster), AT(timeout_us), "DUR", NULL,
+     "fail after this time (default: 30s, and never for recover)", ZN_MS, DAY_US},
     {"key", 0, TEXT, ON(serve) | CLIENTS, AT(key), "FILE", NULL,
      "the secret key file (default: in keys/, beside the peers file)", 0, 0},
     {"dir", 0, TEXT, ON(keys), AT(dir), "DIR", NULL,
@@ -592,6 +614,7 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     const char *peers_path = variable("PEERS_PATH");
     if (o->peers == NULL && peers_path != NULL && peers_path[0] != '\0')
         o->peers = peers_path;
+    o->has_typed_peers = o->peers != NULL;
     if (rc == 0)
         rc = choose_connection(&typed, o, problem);
     if (o->peers == NULL)

@@ -24,6 +24,8 @@
     X(check, "", 0, 0, "validate the peers file, and show where it places shards")                 \
     X(keys, "init|new NAME|show", 1, 2,                                                            \
       "create the keys of a mesh, create one key, or list the keys")                               \
+    X(cluster, "OPERATION [ARGUMENT...]", 1, 17,                                                   \
+      "invite, join, remove, meet, rotate, grant, revoke or recover")                              \
     X(reload, "", 0, 0, "make each replica reload its peers file and its key")                     \
     X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
@@ -127,6 +129,11 @@ struct zn_options {
     uint64_t timeout_us, delay_us, uptime_us;
     uint64_t retries;
     int quorum;
+
+    /* The options of a managed cluster. */
+    const char *join, *advertise, *role, *may;
+    bool create, set_aside, stolen;
+    bool has_typed_peers; /* the peers file was named, and is not just the default */
 
     /* The options of `zmqnet export` and `zmqnet sql`. */
     const char *backup;

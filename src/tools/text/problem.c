@@ -63,8 +63,10 @@ enum zn_problem_kind zn_problem_kind_of(int zmqnet_code)
     case ZMQNET_ETOOBIG: return ZN_PROBLEM_USAGE;
     case ZMQNET_ECONFIG:
     case ZMQNET_ENOLOG:
+    case ZMQNET_EHASDATA:
     case ZMQNET_ECLASH: return ZN_PROBLEM_CONFIG;
     case ZMQNET_ENOLEADER:
+    case ZMQNET_ECLUSTER:
     case ZMQNET_ENOQUORUM: return ZN_PROBLEM_NO_QUORUM;
     case ZMQNET_EREFUSED: return ZN_PROBLEM_REFUSED;
     case ZMQNET_EUNKNOWN: return ZN_PROBLEM_UNKNOWN;

@@ -21,7 +21,7 @@ const char *const sim_kind_names[ZN_KINDS] = {
     [ZN_LEGACY] = "LEGACY", [ZN_HELLO] = "HELLO",         [ZN_PING] = "PING",
     [ZN_PONG] = "PONG",     [ZN_REQUEST] = "REQUEST",     [ZN_SUBMIT] = "SUBMIT",
     [ZN_REPLY] = "REPLY",   [ZN_STATUS] = "STATUS",       [ZN_BYE] = "BYE",
-    [ZN_PART] = "PART",     [ZN_LONG_POLL] = "LONG_POLL",
+    [ZN_PART] = "PART",     [ZN_LONG_POLL] = "LONG_POLL", [ZN_CLUSTER] = "CLUSTER",
 };
 
 const char *const sim_handler_does[] = {

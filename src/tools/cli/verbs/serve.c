@@ -6,7 +6,8 @@
  * main thread waits for signals. So neither a slow reader nor a signal delays a message. A slow
  * reader loses lines, which are counted and reported.
  *
- * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again.
+ * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again. A machine of a
+ * managed cluster has no such file. It closes and opens its node again after a join or a recovery.
  *
  * It prints the ready line, then a line per message. On SIGTERM, SIGINT or the end of --uptime it
  * drains open requests for a second, flushes its output, and exits with 0. A second signal exits at
@@ -30,7 +31,9 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
+#include "cluster/directory.h"
 #include "log/backup/schedule.h"
+#include "mesh/peers/managed.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
@@ -39,14 +42,16 @@
 #include "tools/cli/output.h"
 #include "tools/cli/spool.h"
 #include "tools/cli/verbs/verbs.h"
+#include "zmqnet_cluster.h"
 #include "zmqnet_http.h"
 
 #define GRACE_MS 1000
+#define MEMBERSHIP_POLL_MS 5
 #define FIRST_READ_MS 1000 /* how long the ready line waits for the other replicas of the log */
 
 struct server {
     const struct zn_options *o;
-    zmqnet_peers *peers;
+    zmqnet_peers *peers; /* NULL for a machine of a managed cluster */
     zmqnet_node *node;
     zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
@@ -56,6 +61,7 @@ struct server {
     /* Shared by all threads. */
     atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
     pthread_mutex_t lock;
+    bool reopens;              /* the shutdown ends only the node */
     bool ready;                /* `out` got the ready line */
     struct zn_problem problem; /* the reason for the shutdown; exit 0: none */
 };
@@ -76,13 +82,14 @@ static void request_stop(struct server *s, const struct zn_problem *problem)
 /* The ready line comes before every other line. Any thread. */
 static void put_ready(struct server *s)
 {
-    int i = zmqnet_peers_find(s->peers, s->o->name);
-    const struct zmqnet_replica removed = {.name = s->o->name, .endpoint = "-"};
-    const struct zmqnet_replica *self = i < 0 ? &removed : zmqnet_peers_get(s->peers, (size_t)i);
-    size_t others = zmqnet_peers_count(s->peers) - (i >= 0);
     struct zn_text line = {0};
     pthread_mutex_lock(&s->lock);
     if (!s->ready) {
+        zmqnet_peers *peers = zmqnet_node_peers(s->node);
+        const struct zmqnet_replica removed = {.name = zmqnet_node_name(s->node), .endpoint = "-"};
+        int i = zmqnet_peers_find(peers, removed.name);
+        const struct zmqnet_replica *self = i < 0 ? &removed : zmqnet_peers_get(peers, (size_t)i);
+        size_t others = zmqnet_peers_count(peers) - (i >= 0);
         if (s->o->json)
             zn_json_add(&line,
                         "{'v':1,'event':'ready','name':%s,'endpoint':%s,'peers':%zu,'pid':%d}\n",
@@ -92,6 +99,7 @@ static void put_ready(struct server *s)
                            zn_text_s(others));
         zn_spool_put(&s->out, &line);
         zn_notify("READY=1");
+        zmqnet_peers_free(&peers);
     }
     s->ready = true;
     pthread_mutex_unlock(&s->lock);
@@ -220,7 +228,7 @@ static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
     bool is_of_files =
         event->kind == ZMQNET_RAFT_EVENT_MISMATCH || event->kind == ZMQNET_RAFT_EVENT_CORRUPTION;
     zn_problem_set(&problem, is_of_files ? ZN_PROBLEM_CONFIG : ZN_PROBLEM_FAILED, "", "%s: %s",
-                   s->o->name, event->text);
+                   zmqnet_node_name(s->node), event->text);
     request_stop(s, &problem);
 }
 
@@ -240,7 +248,7 @@ static void on_first_read(int status, void *arg)
 static int open_log(struct server *s, struct zmqnet_diag *diag)
 {
     struct zmqnet_raft_options options = {
-        .data_dir = s->o->data,
+        .data_dir = s->peers != NULL ? s->o->data : NULL,
         .program = "zmqnet-serve",
         .replace = s->o->replace,
         .restore = s->o->restore,
@@ -259,7 +267,7 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         rc = zn_backup_schedule_parse(s->o->backups, backups, &options.backups, diag);
     if (rc == 0)
         rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
-    if (rc != 0)
+    if (rc != 0 || s->peers == NULL)
         return rc;
     const struct zmqnet_raft_call call = {.timeout_ms = FIRST_READ_MS};
     return zmqnet_raft_read_async(s->raft, &call, on_first_read, s);
@@ -269,12 +277,11 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
 {
     struct server *s = arg;
     struct zn_problem problem;
-    (void)node;
     if (event->code != ZMQNET_ECLASH)
         return;
     zn_problem_set(&problem, ZN_PROBLEM_CONFIG,
                    "stop the other process, or give this replica its own name",
-                   "another replica runs under the name %s", s->o->name);
+                   "another replica runs under the name %s", zmqnet_node_name(node));
     request_stop(s, &problem);
 }
 
@@ -325,13 +332,57 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
     return rc;
 }
 
+static void on_cluster_end(const struct zmqnet_diag *why, void *arg)
+{
+    struct server *s = arg;
+    struct zn_problem problem = {0};
+    if (why->code != ZMQNET_EREOPEN)
+        zn_problem_set(&problem, zn_problem_kind_of(why->code), "", "%s", why->text);
+    pthread_mutex_lock(&s->lock);
+    s->reopens = !s->stopping && why->code == ZMQNET_EREOPEN;
+    pthread_mutex_unlock(&s->lock);
+    request_stop(s, &problem);
+}
+
+static int open_machine(struct server *s, const struct zmqnet_options *options,
+                        struct zmqnet_diag *diag)
+{
+    const struct zmqnet_cluster_options cluster = {
+        .dir = s->o->data,
+        .create = s->o->create,
+        .join = s->o->join,
+        .set_aside = s->o->set_aside,
+        .advertise = s->o->advertise,
+        .on_end = on_cluster_end,
+        .arg = s,
+    };
+    return zmqnet_cluster_open(&s->node, &cluster, options, diag);
+}
+
+/* A machine is ready when it is a member, and its log works. As with a peers file, it is also ready
+ * if no majority has answered in time. Returns whether to look again. */
+static bool await_membership(struct server *s, uint64_t *member_since_us)
+{
+    enum zmqnet_cluster_state state;
+    struct zmqnet_raft_status log;
+    if (zmqnet_cluster_check(s->node, &state, NULL) != 0 || state != ZMQNET_CLUSTER_MEMBER)
+        return state == ZMQNET_CLUSTER_JOINING;
+    if (*member_since_us == 0)
+        *member_since_us = zn_clock_us();
+    zmqnet_raft_status_get(s->raft, &log, sizeof log);
+    if (!log.ready && zn_clock_us() < *member_since_us + FIRST_READ_MS * ZN_MS)
+        return true;
+    put_ready(s);
+    return false;
+}
+
 static int open_node(struct server *s)
 {
     const struct zn_options *o = s->o;
     char path[ZN_KEY_PATH_MAX];
     struct zmqnet_options options = {
         .name = o->name,
-        .key = zn_keys_path(o, s->peers, o->name, path),
+        .key = s->peers != NULL ? zn_keys_path(o, s->peers, o->name, path) : NULL,
         .listen = o->listen,
         .handler = on_message,
         .handler_arg = s,
@@ -344,8 +395,9 @@ static int open_node(struct server *s)
         .reload_arg = s,
     };
     struct zmqnet_diag diag = {0};
-    int rc = zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, &diag);
-    if (rc == ZMQNET_ENOPEER)
+    int rc = s->peers != NULL ? zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, &diag)
+                              : open_machine(s, &options, &diag);
+    if (rc == ZMQNET_ENOPEER && s->peers != NULL)
         zn_command_check_name(o, s->peers, o->name);
     if (rc == 0 && o->data != NULL)
         rc = open_log(s, &diag);
@@ -354,18 +406,20 @@ static int open_node(struct server *s)
     if (rc == 0)
         rc = zmqnet_start(s->node);
     if (rc != 0)
-        return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s: %s", o->name,
-                                  zn_diag_text(&diag, rc));
-    if (s->raft == NULL || zmqnet_peers_count(s->peers) == 1)
+        return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s%s%s", o->name ? o->name : "",
+                                  o->name ? ": " : "", zn_diag_text(&diag, rc));
+    if (s->peers != NULL && (s->raft == NULL || zmqnet_peers_count(s->peers) == 1))
         put_ready(s);
     return 0;
 }
 
 /* ---- the main thread ---- */
 
-static void wait_for_stop(struct server *s, int signal_fd)
+/* Returns true after a signal, or if the reader of the output has left. */
+static bool wait_for_stop(struct server *s, int signal_fd, uint64_t end_us)
 {
-    uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
+    bool awaits_membership = s->peers == NULL;
+    uint64_t member_since_us = 0;
     struct signalfd_siginfo info;
     zmqnet_status *status;
     while (!s->stopping && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
@@ -374,16 +428,19 @@ static void wait_for_stop(struct server *s, int signal_fd)
             {signal_fd, POLLIN, 0},
             {s->out.hangup_fd, 0, 0},
         };
-        if (poll(fds, sizeof fds / sizeof fds[0], zn_clock_left_ms(end_us)) < 0)
+        awaits_membership = awaits_membership && await_membership(s, &member_since_us);
+        int timeout_ms = awaits_membership ? MEMBERSHIP_POLL_MS : zn_clock_left_ms(end_us);
+        if (poll(fds, sizeof fds / sizeof fds[0], timeout_ms) < 0)
             continue;
         if (fds[2].revents != 0)
-            return;
+            return true;
         while (read(signal_fd, &info, sizeof info) == sizeof info)
             if (info.ssi_signo != SIGHUP)
-                return;
+                return true;
             else if (zmqnet_reload(s->node, NULL, false, 0, &status, NULL, NULL) == 0)
                 zmqnet_status_free(&status); /* the log says what has changed, or why nothing has */
     }
+    return false;
 }
 
 static uint64_t stop_us; /* when shutdown began */
@@ -417,15 +474,63 @@ static void stop(struct server *s)
     zmqnet_stop(s->node, GRACE_MS);
 }
 
+static void close_node(struct server *s)
+{
+    zmqnet_raft_close(&s->raft);
+    zmqnet_close(&s->node);
+    zmqnet_http_close(&s->http);
+}
+
+/* Returns whether the node was closed, to be opened again. */
+static bool close_for_reopening(struct server *s)
+{
+    eventfd_t count;
+    pthread_mutex_lock(&s->lock);
+    bool reopens = s->reopens;
+    pthread_mutex_unlock(&s->lock);
+    if (!reopens)
+        return false;
+    close_node(s);
+    s->reopens = s->ready = false;
+    s->stopping = false;
+    eventfd_read(s->out.wake_fd, &count);
+    return true;
+}
+
 /* Returns the exit code. */
 static int run(struct server *s, int signal_fd)
 {
-    int rc = open_node(s);
-    if (rc != 0)
-        return rc;
-    wait_for_stop(s, signal_fd);
+    uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
+    do {
+        int rc = open_node(s);
+        if (rc != 0)
+            return rc;
+    } while (!wait_for_stop(s, signal_fd, end_us) && close_for_reopening(s));
     stop(s);
     return s->problem.exit;
+}
+
+/* A directory that already has a machine needs neither --create nor --join. */
+static bool is_managed(const struct zn_options *o)
+{
+    const char *option = o->create ? "create" : "join";
+    bool is_asked = o->create || o->join != NULL;
+    if (is_asked && o->data == NULL)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
+                        "--%s needs a directory, in which the machine keeps its key", option);
+    if (is_asked && o->has_typed_peers)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave out one of the two",
+                        "--%s is for a managed cluster, which has no peers file", option);
+    bool has_machine =
+        o->data != NULL && access(zn_path_in(o->data, ZN_MACHINE_FILE).text, F_OK) == 0;
+    if (has_machine && o->has_typed_peers)
+        zn_command_fail(o, ZN_PROBLEM_CONFIG,
+                        "leave out the peers file, or restore a backup in another directory",
+                        "%s belongs to a managed cluster", o->data);
+    if (!is_asked && !has_machine && (o->advertise != NULL || o->set_aside))
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --create or --join",
+                        "--advertise and --set-aside apply only to a managed cluster");
+    return is_asked || has_machine;
 }
 
 /* Each HTTP connection has a thread. glibc would spread them over eight arenas for each core of the
@@ -452,17 +557,15 @@ int zn_cmd_serve(const struct zn_options *o)
                         "--%s applies only to a replica with a replicated log", log_option);
     zn_command_raise_fd_limit();
     s.o = o;
-    s.peers = zn_command_peers(o, true);
-    if (o->name == NULL)
+    s.peers = is_managed(o) ? NULL : zn_command_peers(o, true);
+    if (s.peers != NULL && o->name == NULL)
         zn_command_check_name(o, s.peers, NULL); /* there has to be one */
     int signal_fd = zn_command_signal_fd(o, SIGHUP);
     zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
     zn_spool_open(&s.err, STDERR_FILENO, NULL);
     if (s.out.error == 0)
         rc = run(&s, signal_fd);
-    zmqnet_raft_close(&s.raft);
-    zmqnet_close(&s.node);
-    zmqnet_http_close(&s.http);
+    close_node(&s);
     zn_spool_close(&s.out);
     zn_spool_close(&s.err);
     zn_output_failed(s.out.error);

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: MIT */
+#include "cluster/core/view.h"
+
+/* ---- a machine's reports ---- */
+
+/* A release that is starting may still be waiting for its promotion. */
+static bool is_caught_up(const struct zmqnet_raft_status *log)
+{
+    if (log->ready || strcmp(log->standing, "refused") == 0)
+        return log->ready;
+    return log->leader[0] && !log->recovering && log->disk_error == 0 && log->stopped_index == 0 &&
+           !log->diverged && log->commit_index > 0 && log->applied_index >= log->commit_index;
+}
+
+/* The status shows only the most important reason why a change is not complete. */
+static bool is_configuration_committed(const struct zmqnet_raft_status *log)
+{
+    if (log->change == ZMQNET_CHANGE_COMPLETE || log->change == ZMQNET_CHANGE_BEGUN)
+        return true;
+    return log->change != ZMQNET_CHANGE_UNCOMMITTED && log->commit_index >= log->last_index;
+}
+
+static void put_number(json_t **object, const char *member, uint64_t number)
+{
+    zn_json_put(object, member, json_integer((json_int_t)number));
+}
+
+json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_status *log,
+                             uint32_t version)
+{
+    json_t *report = json_object(), *members = json_object();
+    bool leads = strcmp(log->leader, machine) == 0 && log->change != ZMQNET_CHANGE_UNKNOWN;
+    for (size_t i = 0; i < log->members_n; i++)
+        zn_json_put(&members, log->members[i].name,
+                    json_string(zmqnet_role_name(log->members[i].role)));
+    zn_json_put(&report, "name", json_string(log->name));
+    zn_json_put(&report, "program", json_string(log->program));
+    zn_json_put(&report, "members", members);
+    zn_json_put(&report, "leads", json_boolean(leads));
+    zn_json_put(&report, "is_committed", json_boolean(leads && is_configuration_committed(log)));
+    zn_json_put(&report, "is_caught_up", json_boolean(is_caught_up(log)));
+    zn_json_put(&report, "is_recovering", json_boolean(log->recovering));
+    zn_json_put(&report, "executes", json_boolean(strcmp(log->standing, "executing") == 0));
+    put_number(&report, "term", log->term);
+    put_number(&report, "version", log->version);
+    put_number(&report, "data_version", log->data_version);
+    put_number(&report, "highest_version", version);
+    put_number(&report, "release_version", log->release_version);
+    return report;
+}
+
+/* ---- the view ---- */
+
+const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const char *log)
+{
+    for (size_t i = 0; i < view->logs_n; i++)
+        if (strcmp(view->logs[i].name, log) == 0)
+            return &view->logs[i];
+    return NULL;
+}
+
+static void read_configuration(struct zn_log_view *log, const struct zn_document *document,
+                               const json_t *members)
+{
+    log->members = log->voters = 0;
+    for (size_t i = 0; i < document->machines_n; i++) {
+        const char *role = json_string_value(json_object_get(members, document->machines[i].name));
+        if (role)
+            log->members |= zn_machine_bit(i);
+        if (role && (strcmp(role, "member") == 0 || strcmp(role, "witness") == 0))
+            log->voters |= zn_machine_bit(i);
+    }
+}
+
+static void add_report(struct zn_log_view *log, const struct zn_document *document, size_t machine,
+                       const json_t *report)
+{
+    uint64_t term;
+    bool leads = zn_json_is_set(report, "leads");
+    if (zn_json_is_set(report, "is_caught_up"))
+        log->caught_up |= zn_machine_bit(machine);
+    if (zn_json_is_set(report, "executes"))
+        log->executing |= zn_machine_bit(machine);
+    if (!zn_json_is_set(report, "is_recovering"))
+        log->intact |= zn_machine_bit(machine);
+    /* A machine that has left the log knows no configuration, and its term is out of date. */
+    if (!zn_json_get_number(report, "term", UINT64_MAX, &term) || term == 0 ||
+        (json_object_size(json_object_get(report, "members")) == 0 && log->term != 0))
+        return;
+    bool knows_better = leads ? log->leader < 0 || term > log->term
+                              : log->leader < 0 && (term > log->term || log->members == 0);
+    if (!knows_better)
+        return;
+    log->term = term;
+    log->leader = leads ? (int)machine : -1;
+    log->is_committed = zn_json_is_set(report, "is_committed");
+    read_configuration(log, document, json_object_get(report, "members"));
+    if (!zn_json_get_name(report, "program", log->program))
+        log->program[0] = '\0';
+    (void)zn_json_get_number(report, "version", UINT32_MAX, &log->version);
+    (void)zn_json_get_number(report, "data_version", UINT32_MAX, &log->data_version);
+}
+
+void zn_view_add(struct zn_cluster_view *view, const struct zn_document *document, size_t machine,
+                 const struct zn_lineage *lineage, const json_t *reports)
+{
+    enum zn_kinship kinship = zn_lineage_compare(lineage, &document->lineage);
+    if (kinship > ZN_KIN_NEWER)
+        return;
+    view->answered |= zn_machine_bit(machine);
+    if (kinship != ZN_KIN_OLDER)
+        view->current |= zn_machine_bit(machine);
+    for (size_t i = 0; i < json_array_size(reports); i++) {
+        const json_t *report = json_array_get(reports, i);
+        char name[ZN_NAME_MAX + 1];
+        if (!zn_json_get_name(report, "name", name))
+            continue;
+        const struct zn_log_view *known = zn_view_find(view, name);
+        size_t position = known ? (size_t)(known - view->logs) : view->logs_n;
+        if (position == ZN_RAFT_LOGS_MAX)
+            continue;
+        if (!known) {
+            view->logs[view->logs_n++] = (struct zn_log_view){.leader = -1};
+            stpcpy(view->logs[position].name, name);
+        }
+        add_report(&view->logs[position], document, machine, report);
+    }
+}
+
+bool zn_view_has_majorities(const struct zn_cluster_view *view)
+{
+    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++)
+        if (log->term != 0 && !zn_is_majority(view->answered, log->voters))
+            return false;
+    return true;
+}
+
+bool zn_view_has_leaders(const struct zn_cluster_view *view)
+{
+    size_t led_n = 0;
+    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++) {
+        if (log->term != 0 && log->leader < 0)
+            return false;
+        led_n += log->leader >= 0;
+    }
+    return led_n > 0 && zn_view_has_majorities(view);
+}
+
+/* Every majority of one or two voters contains each of them. The configuration that a survivor
+ * knows may be uncommitted, so every machine counts that votes by the document, or that may have
+ * voted before its removal. The others may already have continued without a leaving machine. */
+bool zn_view_has_all_writes(const struct zn_document *document, const struct zn_log_view *log,
+                            size_t self)
+{
+    uint64_t voters = log->voters | zn_document_with_role(document, ZMQNET_ROLE_WITNESS);
+    uint64_t members = zn_document_with_role(document, ZMQNET_ROLE_MEMBER);
+    for (size_t i = 0; i < document->machines_n; i++)
+        if (zn_machine_is_leaving(&document->machines[i]))
+            voters |= zn_machine_bit(i);
+    return (log->voters & log->intact & members & zn_machine_bit(self)) != 0 &&
+           __builtin_popcountll(voters | members) <= 2;
+}
+
+/* ---- news ---- */
+
+enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_lineage *ours,
+                           bool is_notice)
+{
+    enum zn_kinship kinship = zn_lineage_compare(theirs, ours);
+    if (!is_notice)
+        return kinship == ZN_KIN_NEWER ? ZN_NEWS_DOCUMENT : ZN_NEWS_NONE;
+    switch (kinship) {
+    case ZN_KIN_NEWER: return ZN_NEWS_REMOVED;
+    case ZN_KIN_DESCENDANT: return ZN_NEWS_SUPERSEDED;
+    case ZN_KIN_SIBLING: return ZN_NEWS_SIBLING;
+    default: return ZN_NEWS_NONE;
+    }
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A machine's view of the cluster at one moment, which it builds from the reports of all machines
+ * that answer. Sets of machines refer to the document with which the view was built.
+ */
+#ifndef ZN_CLUSTER_CORE_VIEW_H
+#define ZN_CLUSTER_CORE_VIEW_H
+
+#include "cluster/core/document.h"
+
+/* One log, which may be the system log. */
+struct zn_log_view {
+    char name[ZN_NAME_MAX + 1];
+    uint64_t caught_up; /* the machines that have all that they know to be committed */
+    uint64_t executing; /* the machines whose release can execute the service */
+    uint64_t intact;    /* the machines that do not know of having lost entries */
+
+    /* The remaining members are from the leader, or else from the machine with the latest term. */
+    int leader;    /* -1 if no machine that has answered leads */
+    uint64_t term; /* 0 if the log has been bootstrapped at no machine that has answered */
+    uint64_t members, voters; /* of the Raft configuration, in any role and with a vote */
+    bool is_committed;        /* the leader's configuration is committed */
+    char program[ZN_NAME_MAX + 1];
+    uint64_t version, data_version; /* in effect; `data_version` is 0 without the service core */
+};
+
+struct zn_cluster_view {
+    uint64_t answered;
+    uint64_t
+        current; /* the machines that have stored our version of the document, or a later one */
+    size_t logs_n;
+    struct zn_log_view logs[ZN_RAFT_LOGS_MAX];
+};
+
+/* Returns a machine's report about one of its logs, or NULL if memory is short. `version` is the
+ * highest program version that the machine supports. */
+json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_status *log,
+                             uint32_t version);
+
+/* Adds what a machine has answered: its lineage, and the array of its reports. */
+void zn_view_add(struct zn_cluster_view *view, const struct zn_document *document, size_t machine,
+                 const struct zn_lineage *lineage, const json_t *reports);
+
+/* Returns NULL if no machine that has answered has the log. */
+const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const char *log);
+
+static inline bool zn_is_majority(uint64_t set, uint64_t voters)
+{
+    return 2 * __builtin_popcountll(set & voters) > __builtin_popcountll(voters);
+}
+
+/* Returns whether a majority of the voters has answered, in every log that has been
+ * bootstrapped. */
+bool zn_view_has_majorities(const struct zn_cluster_view *view);
+/* Returns whether, in addition, each of these logs has a leader, and there is such a log. */
+bool zn_view_has_leaders(const struct zn_cluster_view *view);
+
+/* Returns whether the machine `self` is sure to have stored every acknowledged write of the log,
+ * and whether no further write can commit without it. */
+bool zn_view_has_all_writes(const struct zn_document *document, const struct zn_log_view *log,
+                            size_t self);
+
+/* What the answer of a machine means for the machine that has dialled it. */
+enum zn_news {
+    ZN_NEWS_NONE,
+    ZN_NEWS_DOCUMENT,   /* the other machine has a later version */
+    ZN_NEWS_REMOVED,    /* this and the next fence the machine */
+    ZN_NEWS_SUPERSEDED, /* the cluster has recovered without it */
+    ZN_NEWS_SIBLING,    /* the other machine has recovered too, and serves other data */
+};
+
+/* `is_notice` means that the other machine has retired our key. The caller must have dialled the
+ * machine itself, by a key in its own document. A removed machine therefore cannot fence a machine
+ * that knows of the removal, whatever it claims. */
+enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_lineage *ours,
+                           bool is_notice);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The directory of a machine:
+ *
+ *     cluster.json   the machine's key and its copy of the document (state.h), beside a copy
+ *     log/           the data directory of the program's logs
+ *     cluster/       the data directory of the system log
+ *     recovery/      during a recovery: the backups from which the logs continue
+ *     aside-ID/      what `log` contained before a join or a recovery. Only people delete it
+ *
+ * The functions block.
+ */
+#ifndef ZN_CLUSTER_DIRECTORY_H
+#define ZN_CLUSTER_DIRECTORY_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "zmqnet.h"
+
+#define ZN_RECOVERY_DIR "recovery"
+#define ZN_ASIDE_FORMAT "aside-%08x"
+
+struct zn_path {
+    char text[PATH_MAX + 128];
+};
+
+struct zn_path zn_path_in(const char *dir, const char *name);
+/* Returns the path of a log's backup in ZN_RECOVERY_DIR. */
+struct zn_path zn_recovery_path(const char *dir, const char *log);
+
+/* Both functions can be repeated after a crash, make their result durable, and return 0 or an
+ * errno. */
+int zn_machine_delete_tree(int dir, const char *name);
+int zn_machine_set_logs_aside(int dir, uint64_t aside_id);
+
+/* What the directory of the program's logs contains. */
+enum zn_logs_found {
+    ZN_FOUND_NO_LOG,      /* no log has been bootstrapped or joined there */
+    ZN_FOUND_SOLE_LOGS,   /* this replica is the only member of each log */
+    ZN_FOUND_SHARED_LOGS, /* a log has other members */
+};
+
+/* Returns 0, or the code of `diag`. Changes nothing. */
+int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
+
+/* Returns whether the directory has a machine that cannot continue under a peers file, because it
+ * belongs to a larger cluster, or did. */
+bool zn_machine_is_bound(const char *dir);
+
+#endif

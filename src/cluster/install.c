@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A machine syncs a change to its disk before its node uses the change, and so before any other
+ * machine hears of it. The one exception is fencing, which stops the machine even if its disk has
+ * failed.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+
+#include "base/errors.h"
+#include "cluster/internal.h"
+#include "mesh/loop/module.h"
+#include "os/clock.h"
+
+#define LEADERLESS_US (30 * ZN_SECOND) /* then a system log without a leader is a problem */
+
+/* ---- the thread and the loop ---- */
+
+static bool is_running(struct zn_cluster *cluster)
+{
+    return cluster->node && zn_node_runs(cluster->node);
+}
+
+struct errand {
+    struct zn_task task; /* must be the first member */
+    struct zn_cluster *cluster;
+    void (*run)(struct zn_cluster *, void *);
+    void *arg;
+    struct zn_latch done;
+};
+
+static void run_errand(struct zn_task *task)
+{
+    struct errand *errand = (struct errand *)task;
+    errand->run(errand->cluster, errand->arg);
+    zn_latch_open(&errand->done);
+}
+
+bool zn_cluster_in_loop(struct zn_cluster *cluster, void (*run)(struct zn_cluster *, void *),
+                        void *arg)
+{
+    struct errand errand = {{.run = run_errand}, cluster, run, arg, ZN_LATCH_INITIALIZER};
+    int rc;
+    assert(is_running(cluster));
+    while ((rc = zn_node_run(cluster->node, &errand.task)) == ZMQNET_EFULL)
+        if (!zn_cluster_pause(cluster, ZN_MS))
+            return false;
+    if (rc == 0)
+        zn_latch_wait(&errand.done);
+    return rc == 0;
+}
+
+bool zn_cluster_pause(struct zn_cluster *cluster, uint64_t duration_us)
+{
+    struct zn_cluster_shared *shared = &cluster->shared;
+    uint64_t now_us = zn_clock_us(), until_us = now_us + duration_us;
+    zn_mutex_lock(&shared->lock);
+    for (; !shared->is_closing && now_us < until_us; now_us = zn_clock_us())
+        zn_cond_wait_for(&shared->changed, &shared->lock, until_us - now_us);
+    zn_mutex_unlock(&shared->lock);
+    return !zn_cluster_is_closing(cluster);
+}
+
+bool zn_cluster_is_closing(struct zn_cluster *cluster)
+{
+    return cluster->node && zn_node_is_stopping(cluster->node);
+}
+
+void zn_cluster_wake(struct zn_cluster *cluster)
+{
+    cluster->shared.has_news = true;
+    zn_cond_broadcast(&cluster->shared.changed);
+}
+
+struct line {
+    enum zmqnet_level level;
+    const char *id;
+    char text[512];
+};
+
+static void write_line(struct zn_cluster *cluster, void *arg)
+{
+    const struct line *line = arg;
+    zn_logger_write(zn_node_logger(cluster->node), line->level, line->id, "%s", line->text);
+}
+
+void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const char *id,
+                    const char *format, ...)
+{
+    struct line line = {.level = level, .id = id};
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line.text, sizeof line.text, format, args);
+    va_end(args);
+    if (is_running(cluster))
+        (void)zn_cluster_in_loop(cluster, write_line, &line);
+    else if (cluster->node)
+        write_line(cluster, &line);
+}
+
+/* ---- what the program sees ---- */
+
+static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *text, size_t size)
+{
+    const struct zn_machine_state *state = &cluster->state;
+    if (state->standing > ZN_JOINED && !cluster->first_join.token) {
+        snprintf(text, size,
+                 "It keeps its data, and serves nothing. To use it again, create a token at a "
+                 "machine of the cluster (zmqnet cluster invite), and join with that token "
+                 "(zmqnet cluster join)");
+        return state->standing == ZN_REMOVED ? ZMQNET_PROBLEM_MACHINE_REMOVED
+                                             : ZMQNET_PROBLEM_SUPERSEDED;
+    }
+    if (cluster->store_error != 0) {
+        snprintf(text, size,
+                 "It cannot write " ZN_MACHINE_FILE
+                 " (%s), so it follows no change of the cluster. Repair or enlarge the disk. The "
+                 "machine retries by itself",
+                 strerror(cluster->store_error));
+        return ZMQNET_PROBLEM_DISK_FAILED;
+    }
+    if (zn_cluster_needed_suspension(cluster) != ZN_SUSPEND_NOTHING) {
+        snprintf(text, size, "%s",
+                 state->aside_id != 0 ? "Its program must close the service, and open it again"
+                                      : "Wait until the join or the recovery has ended");
+        return ZMQNET_PROBLEM_NOT_SERVING;
+    }
+    if (cluster->sibling[0]) {
+        snprintf(text, size,
+                 "%s has also recovered, and serves other data. Choose the side to keep. Shrink "
+                 "the other side to one machine, and let that machine join with `set_aside`",
+                 cluster->sibling);
+        return ZMQNET_PROBLEM_SPLIT_CLUSTER;
+    }
+    if (cluster->leaderless_since_us != 0 &&
+        zn_clock_us() >= cluster->leaderless_since_us + LEADERLESS_US) {
+        snprintf(text, size,
+                 "Most machines are running, but they cannot agree on changes of the cluster. "
+                 "Start the other machines. If that does not help, run: zmqnet cluster recover");
+        return ZMQNET_PROBLEM_CHANGE_BLOCKED;
+    }
+    text[0] = '\0';
+    return 0;
+}
+
+static enum zmqnet_cluster_state public_state(struct zn_cluster *cluster)
+{
+    struct zn_machine_state *state = &cluster->state;
+    if (cluster->first_join.token || state->standing == ZN_UNJOINED)
+        return ZMQNET_CLUSTER_JOINING;
+    if (state->standing != ZN_JOINED)
+        return ZMQNET_CLUSTER_FENCED;
+    /* The node may not have the version that promotes this machine yet. */
+    bool was_joining = cluster->shared.state == ZMQNET_CLUSTER_JOINING;
+    bool is_joining = zn_state_self(state)->phase == ZN_MACHINE_JOINING ||
+                      (was_joining && (!cluster->is_installed || cluster->shared.end.code != 0));
+    return is_joining ? ZMQNET_CLUSTER_JOINING : ZMQNET_CLUSTER_MEMBER;
+}
+
+void zn_cluster_publish(struct zn_cluster *cluster)
+{
+    struct zn_cluster_shared *shared = &cluster->shared;
+    zn_mutex_lock(&shared->lock);
+    shared->problem_code = find_problem(cluster, shared->problem, sizeof shared->problem);
+    shared->state = public_state(cluster);
+    zn_mutex_unlock(&shared->lock);
+}
+
+void zn_cluster_end(struct zn_cluster *cluster, const struct zmqnet_diag *why)
+{
+    struct zn_cluster_shared *shared = &cluster->shared;
+    zn_mutex_lock(&shared->lock);
+    bool is_first = shared->end.code == 0;
+    if (is_first)
+        shared->end = *why;
+    zn_mutex_unlock(&shared->lock);
+    if (is_first && cluster->on_end)
+        cluster->on_end(why, cluster->arg);
+}
+
+/* ---- suspending the node ---- */
+
+enum zn_suspension zn_cluster_needed_suspension(const struct zn_cluster *cluster)
+{
+    const struct zn_machine_state *state = &cluster->state;
+    if (state->standing != ZN_JOINED || state->aside_id != 0)
+        return ZN_SUSPEND_VOTING;
+    return cluster->suspension;
+}
+
+void zn_cluster_apply_suspension(struct zn_cluster *cluster)
+{
+    struct zn_logs *logs = zn_logs_of(cluster->node);
+    zn_node_suspend(cluster->node, cluster->shown.suspension != ZN_SUSPEND_NOTHING);
+    if (logs)
+        zn_logs_suspend(logs, cluster->shown.suspension);
+}
+
+static void show_suspension(struct zn_cluster *cluster, void *arg)
+{
+    enum zn_suspension suspension = *(enum zn_suspension *)arg;
+    if (cluster->shown.suspension == suspension)
+        return;
+    cluster->shown.suspension = suspension;
+    zn_cluster_apply_suspension(cluster);
+}
+
+void zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspension)
+{
+    cluster->suspension = suspension;
+    suspension = zn_cluster_needed_suspension(cluster);
+    if (is_running(cluster))
+        (void)zn_cluster_in_loop(cluster, show_suspension, &suspension);
+    zn_cluster_publish(cluster);
+}
+
+/* ---- passing the state to the node ---- */
+
+struct installation {
+    zmqnet_peers *peers;
+    struct zn_document *document; /* the loop exchanges it for its previous one */
+    enum zn_suspension suspension;
+    struct zmqnet_diag *diag;
+};
+
+/* The thread waits meanwhile, so its keys do not change. */
+static void install_in_loop(struct zn_cluster *cluster, void *arg)
+{
+    struct installation *installation = arg;
+    if (zn_node_install(cluster->node, installation->peers, cluster->state.keys,
+                        installation->diag) != 0)
+        return;
+    struct zn_document *previous = cluster->shown.document;
+    cluster->shown.document = installation->document;
+    installation->document = previous;
+    show_suspension(cluster, &installation->suspension);
+}
+
+static int pass_to_node(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+{
+    const struct zn_machine_state *state = &cluster->state;
+    struct installation installation = {.suspension = zn_cluster_needed_suspension(cluster),
+                                        .diag = diag};
+    bool is_joined = state->standing == ZN_JOINED;
+    if (is_joined && (installation.document = malloc(sizeof *installation.document)))
+        *installation.document = state->document;
+    *diag = (struct zmqnet_diag){0};
+    if ((is_joined && !installation.document) || zn_state_peers(state, &installation.peers) != 0)
+        zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    else if (!zn_cluster_in_loop(cluster, install_in_loop, &installation))
+        zn_error_set(diag, ZMQNET_ECLOSED, "the machine is stopping");
+    zmqnet_peers_free(&installation.peers);
+    free(installation.document);
+    return diag->code;
+}
+
+static int store(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+{
+    int error = zn_state_store(&cluster->state, cluster->dir);
+    bool is_new_error = error != 0 && error != cluster->store_error;
+    cluster->store_error = error;
+    cluster->is_stored = error == 0;
+    if (error == 0)
+        return 0;
+    zn_error_set_for_path(diag, error == ENOMEM ? ZMQNET_ENOMEM : ZMQNET_ESYSTEM, cluster->dir,
+                          ": cannot write " ZN_MACHINE_FILE ": %s. Repair or enlarge the disk",
+                          strerror(error));
+    if (is_new_error)
+        zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.disk_error", "%s", diag->text);
+    return diag->code;
+}
+
+int zn_cluster_install(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+{
+    int rc = cluster->is_stored ? 0 : store(cluster, diag);
+    /* After a join or a recovery, this node's logs belong to the past. The next node uses the new
+     * state. */
+    if (rc == 0 && is_running(cluster) && !cluster->is_installed && cluster->state.aside_id == 0)
+        rc = pass_to_node(cluster, diag);
+    cluster->is_installed = rc == 0;
+    zn_cluster_publish(cluster);
+    return rc;
+}
+
+int zn_cluster_commit(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+{
+    cluster->is_stored = cluster->is_installed = false;
+    return zn_cluster_install(cluster, diag);
+}
+
+void zn_cluster_adopt(struct zn_cluster *cluster, const json_t *json)
+{
+    struct zn_machine_state *state = &cluster->state;
+    struct zmqnet_diag unread;
+    struct zn_document *next = malloc(sizeof *next);
+    /* A document without our key is no reason to stop. Only a notice fences a machine. */
+    bool is_wanted = next && state->standing == ZN_JOINED && zn_document_from_json(json, next) &&
+                     zn_lineage_compare(&next->lineage, &state->document.lineage) == ZN_KIN_NEWER;
+    int self = is_wanted ? zn_document_find_key(next, state->keys->public_key) : -1;
+    if (self >= 0 && self == zn_document_find(next, state->name)) {
+        zn_document_keep_addresses(next, &state->document);
+        stpcpy(next->machines[self].address, state->address);
+        state->document = *next;
+        memset(&cluster->view, 0, sizeof cluster->view); /* its indexes were of the old version */
+        if (zn_cluster_commit(cluster, &unread) == 0)
+            zn_cluster_log(cluster, ZMQNET_LEVEL_INFO, "cluster.changed",
+                           "version=%" PRIu64 " machines=%zu clients=%zu", next->lineage.version,
+                           next->machines_n, next->clients_n);
+    }
+    free(next);
+}
+
+/* ---- requests and answers ---- */
+
+void zn_cluster_exchange(struct zn_exchange *all, size_t n, json_t *request,
+                         struct zn_exchange_options options)
+{
+    char *text = zn_json_to_text(request);
+    struct zn_blob body = {.refs = 1, .data = (uint8_t *)text, .bytes = text ? strlen(text) : 0};
+    const struct zn_msg message = {.kind = ZN_CLUSTER, .body = &body};
+    options.message = &message;
+    if (text)
+        zn_exchange_run(all, n, &options);
+    for (size_t i = 0; !text && i < n; i++)
+        all[i].error = ENOMEM;
+    free(text);
+}
+
+json_t *zn_cluster_take_answer(struct zn_exchange *exchange)
+{
+    const struct zn_blob *text = exchange->answer;
+    json_t *answer = text ? json_loadb((const char *)text->data, text->bytes, 0, NULL) : NULL;
+    zn_blob_drop(&exchange->answer);
+    if (exchange->error == 0 && !answer)
+        exchange->error = EPROTO;
+    return answer;
+}
+
+char *zn_answer_to_text(struct zn_answer *answer)
+{
+    json_t *json = answer->json;
+    bool is_done = answer->verdict == ZN_VERDICT_DONE;
+    char *text = answer->diag.text;
+    answer->json = NULL;
+    /* JSON needs UTF-8, but a text may cite any path, and may have been cut off. */
+    json_t *valid = json_string(is_done ? "" : text);
+    for (char *at = text; !valid && *at; at++)
+        *at = (unsigned char)*at < 0x80 ? *at : '?';
+    zn_json_put(&json, "text", valid ? valid : json_string(text));
+    zn_json_put(&json, "code", json_integer(is_done ? 0 : answer->diag.code));
+    if (answer->verdict == ZN_VERDICT_WAITS || answer->verdict == ZN_VERDICT_BLOCKED)
+        zn_json_put(&json, "again",
+                    json_string(answer->verdict == ZN_VERDICT_WAITS ? "waits" : "blocked"));
+    return zn_json_to_text(json);
+}
+
+enum zn_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag)
+{
+    const json_t *code = json_object_get(answer, "code");
+    const char *text = json_string_value(json_object_get(answer, "text"));
+    const char *again = json_string_value(json_object_get(answer, "again"));
+    json_int_t number = json_integer_value(code);
+    if (!json_is_integer(code) || !text || number > 0 || number < -1000) {
+        zn_error_set(diag, ZMQNET_ESECURITY, "the other machine no longer accepts this key");
+        return ZN_VERDICT_BLOCKED;
+    }
+    if (number == 0)
+        return ZN_VERDICT_DONE;
+    zn_error_set(diag, (int)number, "%s", text);
+    if (!again)
+        return ZN_VERDICT_REFUSED;
+    return strcmp(again, "waits") == 0 ? ZN_VERDICT_WAITS : ZN_VERDICT_BLOCKED;
+}

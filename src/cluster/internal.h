@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A machine of a managed cluster: it drives the rules of core/ with a thread of its own, because
+ * they need the disk and other machines. docs/internals/cluster.md explains the design.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   operations.c  the operations of zmqnet_cluster.h, as requests to the local socket
+ *   open.c        opens and closes a machine: its name, its port, and what a join has left to do
+ *   server.c      in the loop: who may ask what, and the answers that need no waiting
+ *   thread.c      the thread: takes requests, and does what is due
+ *   recover.c     continues with this machine alone
+ *   join.c        presents a token to another cluster
+ *   changes.c     commits or forwards edits, takes second steps, and rotates the key
+ *   sync.c        asks the other machines for their documents and reports, and finds their addresses
+ *   system_log.c  the log that orders the versions of the document
+ *   install.c     stores the state, and then passes it to the node
+ *   directory.c   the machine's directory
+ *   state.c       the machine's file
+ */
+#ifndef ZN_CLUSTER_INTERNAL_H
+#define ZN_CLUSTER_INTERNAL_H
+
+#include "cluster/core/edit.h"
+#include "cluster/core/token.h"
+#include "cluster/directory.h"
+#include "cluster/limits.h"
+#include "cluster/state.h"
+#include "log/host/logs.h"
+#include "mesh/loop/manager.h"
+#include "mesh/peers/parse.h"
+#include "mesh/transport/exchange.h"
+
+/* A request that waits for the thread. */
+struct zn_cluster_request {
+    zn_return_address from;
+    enum zn_proof proof;
+    struct zn_remote remote;
+    json_t *json; /* the server has checked that this sender may make this request */
+};
+
+/* An address at which a machine may be. It replaces the machine's hint only after a successful
+ * dial. */
+struct zn_candidate {
+    char name[ZN_NAME_MAX + 1];
+    char address[ZN_ENDPOINT_MAX + 1];
+};
+
+struct zn_candidates {
+    size_t n;
+    struct zn_candidate at[ZN_CANDIDATES_MAX];
+};
+
+/* What the thread shares with the loop and with the program's threads, under `lock`. */
+struct zn_cluster_shared {
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    bool has_news;   /* the thread has something to do */
+    bool wants_sync; /* a peer has come, gone, or announced another document */
+    bool is_closing;
+
+    struct zn_cluster_request requests[ZN_CLUSTER_QUEUE_MAX];
+    size_t requests_n;
+    struct zn_candidates candidates;
+    /* The state of the system log, which is its latest successful entry, and the state for the
+     * snapshot that is being taken. */
+    struct zn_blob *document, *captured;
+    struct zmqnet_diag system_log_failure; /* code 0: none */
+
+    enum zmqnet_cluster_state state;
+    struct zmqnet_diag end; /* why the program must close the node; code 0: it need not */
+    enum zmqnet_problem_code problem_code;
+    char problem[512];
+};
+
+/* What the loop has last been given by zn_cluster_install(). */
+struct zn_cluster_shown {
+    struct zn_document *document; /* NULL unless the machine is JOINED */
+    enum zn_suspension suspension;
+    char problem[512]; /* for the last status */
+};
+
+/* The option `join`, until the thread has used it. */
+struct zn_first_join {
+    struct zn_token *token; /* NULL: there is none, or it is ignored */
+    char name[ZN_NAME_MAX + 1];
+    bool sets_aside;
+};
+
+struct zn_cluster {
+    /* Constant after the open. */
+    struct zn_manager manager;
+    zmqnet_node *node; /* NULL during the first steps of the open */
+    char dir[PATH_MAX];
+    int dir_fd; /* holds the lock */
+    struct zn_path log_dir, recovery_dir;
+    char given_name[ZN_NAME_MAX + 1];
+    char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
+    /* NULL for a new cluster of one that does not listen on the network. Its document cannot
+     * change, so most services never pay for this log. */
+    zmqnet_raft *system_log;
+    void (*on_end)(const struct zmqnet_diag *why, void *arg);
+    void *arg;
+
+    struct zn_cluster_shared shared;
+
+    /* These belong to the loop. */
+    struct zn_cluster_shown shown;
+    bool has_thread;
+    pthread_t thread;
+
+    /* These belong to the thread, and before that to zmqnet_cluster_open(). */
+    struct zn_machine_state state;
+    struct zn_first_join first_join;
+    enum zn_suspension suspension; /* of a join or a recovery that is in progress */
+    bool is_stored, is_installed;  /* the disk and the node have `state` */
+    int store_error;               /* the errno of the last attempt to store it */
+    struct zn_cluster_view view;   /* from the last sync, and valid for state.document */
+    uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
+    char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that has recovered too; or "" */
+};
+
+/* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat
+ * the request. A repetition carries the member "resume" of the last answer. */
+struct zn_answer {
+    enum zn_verdict verdict; /* never CHANGED */
+    struct zmqnet_diag diag;
+    json_t *json; /* further members; NULL: memory is short */
+};
+
+#define ZN_ANSWER_NO_MEMORY "{\"code\":-2,\"text\":\"out of memory\",\"again\":\"waits\"}"
+static_assert(ZMQNET_ENOMEM == -2, "the code in ZN_ANSWER_NO_MEMORY");
+
+/* ---- install.c: in the thread, unless a comment says otherwise ---- */
+
+/* Runs a function in the loop, and waits for it. Returns false if the node is stopping. */
+bool zn_cluster_in_loop(struct zn_cluster *cluster, void (*run)(struct zn_cluster *, void *),
+                        void *arg);
+/* Waits for this long. Returns false if the node is being closed. */
+bool zn_cluster_pause(struct zn_cluster *cluster, uint64_t duration_us);
+bool zn_cluster_is_closing(struct zn_cluster *cluster);
+/* Wakes the thread. The caller holds the lock. Any thread. */
+void zn_cluster_wake(struct zn_cluster *cluster);
+void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const char *id,
+                    const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Makes a change of cluster->state durable, and then passes it to the node. After a failure, the
+ * change stays in memory, and zn_cluster_install() is repeated until it succeeds. Both functions
+ * return 0, or the code of `diag`. */
+int zn_cluster_commit(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+int zn_cluster_install(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+/* Takes a committed document, if it is later than ours. */
+void zn_cluster_adopt(struct zn_cluster *cluster, const json_t *document);
+void zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspension);
+/* Suspends or resumes the node and its logs, as `shown` says. In the loop. */
+void zn_cluster_apply_suspension(struct zn_cluster *cluster);
+enum zn_suspension zn_cluster_needed_suspension(const struct zn_cluster *cluster);
+/* Derives the public state and the problem from the thread's members. */
+void zn_cluster_publish(struct zn_cluster *cluster);
+/* Tells the program to close the node. Any thread. */
+void zn_cluster_end(struct zn_cluster *cluster, const struct zmqnet_diag *why);
+
+/* Sends one request to several machines. Takes over `request`, which may be NULL for lack of
+ * memory. */
+void zn_cluster_exchange(struct zn_exchange *all, size_t n, json_t *request,
+                         struct zn_exchange_options options);
+/* Returns the answer of an exchange and drops its text, or returns NULL if there is none. */
+json_t *zn_cluster_take_answer(struct zn_exchange *exchange);
+/* Takes over answer->json. Returns the text, or NULL if memory is short. Any thread. */
+char *zn_answer_to_text(struct zn_answer *answer);
+/* Returns the verdict of an answer, and sets `diag` unless it is DONE. Any thread. */
+enum zn_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag);
+
+/* ---- system_log.c ---- */
+
+/* Opens the log before the node runs. Returns 0, or the code of `diag`. */
+int zn_system_log_open(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+void zn_system_log_close(struct zn_cluster *cluster);
+/* Commits the next version of the document, unless another edit has taken that version. Adopts the
+ * winner. Returns 0, or the code of `diag`. */
+int zn_system_log_commit(struct zn_cluster *cluster, const struct zn_document *next,
+                         struct zmqnet_diag *diag);
+/* Adopts the latest document that the log has applied. */
+void zn_system_log_follow(struct zn_cluster *cluster);
+bool zn_system_log_is_leader(const struct zn_cluster *cluster);
+
+/* ---- sync.c ---- */
+
+/* Returns the reports about this machine's logs, or NULL if memory is short. In the loop. */
+json_t *zn_sync_reports(struct zn_cluster *cluster);
+/* Adds to a request where this machine listens. The last two arguments are as in struct
+ * zn_machine_state. A machine that listens on all addresses announces only its port. */
+void zn_sync_announce(json_t **request, const char *advertised, const char *listen_host,
+                      const char *address);
+/* Finds the address that the sender of a request has announced. Any thread. */
+bool zn_sync_announced(const json_t *request, const struct zn_remote *remote,
+                       char address[ZN_ENDPOINT_MAX + 1]);
+/* Returns a numeric address as a host, without its port. Any thread. */
+struct zn_host_port zn_sync_host_of(const union zn_address *address);
+/* The caller holds the lock if the list is shared. */
+void zn_candidates_add(struct zn_candidates *candidates, const char *name, const char *address);
+
+enum zn_sync_kind {
+    ZN_SYNC_CONNECTED,  /* asks only the machines to which the mesh is connected */
+    ZN_SYNC_BACKGROUND, /* asks all machines, but does not keep a request waiting for dead ones */
+    ZN_SYNC_ALL,        /* waits for all machines */
+};
+
+/* Asks the other machines, and tries the candidates. Adopts a later document, repairs addresses,
+ * and may fence this machine. Afterwards cluster->view is up to date if the machine is still
+ * JOINED. Returns whether every machine has answered with our document. */
+bool zn_sync(struct zn_cluster *cluster, enum zn_sync_kind kind);
+/* Serves zmqnet_cluster_meet(). */
+void zn_sync_meet(struct zn_cluster *cluster, const json_t *addresses, struct zn_answer *answer);
+/* Asks the machines that a recovery has dropped, and sets cluster->sibling. */
+void zn_sync_probe_dropped(struct zn_cluster *cluster);
+
+/* ---- changes.c ---- */
+
+/* Serves an edit. Only the leader of the system log serves one that `was_forwarded`. */
+void zn_changes_edit(struct zn_cluster *cluster, const json_t *request, bool was_forwarded,
+                     struct zn_answer *answer);
+/* Serves zmqnet_cluster_rotate(). */
+void zn_changes_rotate(struct zn_cluster *cluster, const json_t *request, struct zn_answer *answer);
+/* Takes a second step, or continues a rotation. Returns whether either is still open. */
+bool zn_changes_continue(struct zn_cluster *cluster);
+
+/* ---- join.c ---- */
+
+/* Chooses where the machine listens on the network, if neither an option nor the state says so. */
+const char *zn_join_default_host(const struct zn_token *token);
+bool zn_join_port_is_taken(const char *host, uint16_t port);
+/* Returns the address at which a machine's own clients reach it. */
+void zn_join_own_address(const char *listen_host, uint16_t port, char address[ZN_ENDPOINT_MAX + 1]);
+/* Returns 0, or an error of zmqnet_cluster_join(). */
+int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char *name,
+            bool sets_aside, uint64_t until_us, struct zmqnet_diag *diag);
+
+/* ---- recover.c ---- */
+
+/* Serves zmqnet_cluster_recover(). `backup` may be NULL. */
+void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_us,
+                struct zn_answer *answer);
+/* Deletes the backups of a recovery, once the logs have started from them. */
+void zn_recover_finish(struct zn_cluster *cluster);
+
+/* ---- thread.c ---- */
+
+/* Starts the thread unless it is running. In the loop. */
+void zn_cluster_start_thread(struct zn_cluster *cluster);
+
+/* ---- server.c: the functions of struct zn_manager ---- */
+
+void zn_cluster_on_message(void *cluster, const struct zn_manager_message *message);
+void zn_cluster_on_peers_changed(void *cluster);
+void zn_cluster_describe(void *cluster, zmqnet_status *status);
+
+#endif

@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'changes.c': ['cold'],
+  'directory.c': ['cold'],
+  'install.c': ['cold'],
+  'join.c': ['cold'],
+  'open.c': ['cold'],
+  'operations.c': ['cold'],
+  'recover.c': ['cold'],
+  'server.c': ['cold'],
+  'state.c': ['cold'],
+  'sync.c': ['cold'],
+  'system_log.c': ['cold'],
+  'thread.c': ['cold'],
+}

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: MIT */
+#include "cluster/state.h"
+
+#include <errno.h>
+
+#include "base/errors.h"
+#include "mesh/peers/keyed.h"
+#include "mesh/peers/parse.h"
+
+/* The file is written twice, because a machine that has lost its key must join again. The copy is
+ * written first, so it is never older. */
+#define COPY "cluster.copy.json"
+
+static const char *const standings[] = {"unjoined", "joined", "removed", "superseded"};
+
+void zn_state_clear(struct zn_machine_state *state)
+{
+    zn_key_pair_free(&state->keys);
+    zn_key_pair_free(&state->next_keys);
+    zn_key_pair_free(&state->join_keys);
+}
+
+bool zn_state_is_new_cluster(const struct zn_machine_state *state)
+{
+    const struct zn_document *document = &state->document;
+    return state->standing == ZN_JOINED && document->machines_n == 1 &&
+           document->clients_n + document->invitations_n + document->retired_n == 0;
+}
+
+/* ---- the peers file ---- */
+
+static json_t *peers_of_outsider(const struct zn_machine_state *state)
+{
+    json_t *root = json_object(), *replicas = json_array(), *replica = json_object();
+    json_t *managed = zn_lineage_to_json(&(struct zn_lineage){0}), *joining = json_array();
+    zn_json_put(&replica, "name", json_string(state->name));
+    zn_json_put(&replica, "address", json_string(state->address));
+    zn_json_put(&replica, "key", zn_json_key(state->keys->public_key));
+    zn_json_put(&replica, "log", json_string("none"));
+    zn_json_append(&replicas, replica);
+    zn_json_append(&joining, json_string(state->name));
+    zn_json_put(&managed, "joining", joining);
+    zn_json_put(&root, "replicas", replicas);
+    zn_json_put(&root, ZN_MANAGED_MEMBER, managed);
+    return root;
+}
+
+static json_t *peers_of(const struct zn_machine_state *state)
+{
+    if (state->standing != ZN_JOINED)
+        return peers_of_outsider(state);
+    return zn_document_to_peers(&state->document, (struct zn_audience){0}, true);
+}
+
+int zn_state_peers(const struct zn_machine_state *state, zmqnet_peers **peers)
+{
+    char *text = zn_json_to_text(peers_of(state));
+    /* Every valid document gives a valid peers file, so only memory can be the problem. */
+    int rc = text ? zmqnet_peers_parse(text, strlen(text), peers, NULL, 0, NULL) : ZMQNET_ENOMEM;
+    free(text);
+    return rc == 0 ? 0 : ZMQNET_ENOMEM;
+}
+
+/* ---- writing ---- */
+
+static json_t *dropped_to_json(const struct zn_machine_state *state)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < state->dropped_n; i++) {
+        json_t *object = json_object();
+        zn_json_put(&object, "name", json_string(state->dropped[i].name));
+        zn_json_put(&object, "key", zn_json_key(state->dropped[i].key));
+        zn_json_put(&object, "address", json_string(state->dropped[i].address));
+        zn_json_append(&list, object);
+    }
+    return list;
+}
+
+static json_t *state_to_json(const struct zn_machine_state *state)
+{
+    json_t *object = json_object(), *former = json_array();
+    for (size_t i = 0; i < state->keys->former_n; i++)
+        zn_json_append(&former, zn_json_key(state->keys->former[i]));
+    zn_json_put(&object, "standing", json_string(standings[state->standing]));
+    zn_json_put(&object, "given_name", json_string(state->given_name));
+    zn_json_put(&object, "listen_host", json_string(state->listen_host));
+    zn_json_put(&object, "address", json_string(state->address));
+    zn_json_put(&object, "former_secret_keys", former);
+    if (state->next_keys)
+        zn_json_put(&object, "next_secret_key", zn_json_key(state->next_keys->secret_key));
+    if (state->join_keys)
+        zn_json_put(&object, "join_secret_key", zn_json_key(state->join_keys->secret_key));
+    zn_json_put(&object, "join_invitation", zn_json_key(state->join_invitation));
+    zn_json_put(&object, "used_invitation", zn_json_key(state->used_invitation));
+    zn_json_put(&object, "aside_id", zn_json_id(state->aside_id));
+    zn_json_put(&object, "resets_system_log", json_boolean(state->resets_system_log));
+    zn_json_put(&object, "restores", json_boolean(state->restores));
+    zn_json_put(&object, "dropped", dropped_to_json(state));
+    if (state->standing == ZN_UNJOINED)
+        return object;
+    zn_json_put(&object, "document", zn_document_to_json(&state->document));
+    zn_json_put(&object, "addresses",
+                zn_document_addresses(&state->document, (struct zn_audience){0}));
+    return object;
+}
+
+int zn_state_store(const struct zn_machine_state *state, const char *dir)
+{
+    static const char *const names[] = {COPY, ZN_MACHINE_FILE};
+    json_t *root = peers_of(state);
+    json_t *managed = json_object_get(root, ZN_MANAGED_MEMBER);
+    int error = 0;
+    if (json_object_set_new(managed, "machine", json_string(state->name)) != 0 ||
+        json_object_set_new(managed, "state", state_to_json(state)) != 0)
+        error = ENOMEM;
+    for (size_t i = 0; i < 2 && error == 0; i++) {
+        char path[PATH_MAX + sizeof "/" COPY];
+        snprintf(path, sizeof path, "%s/%s", dir, names[i]);
+        error = zn_keyed_peers_write(path, root, state->keys->secret_key);
+    }
+    json_decref(root);
+    return error;
+}
+
+/* ---- reading ---- */
+
+/* The functions of this section return 0, ZMQNET_ECONFIG or ZMQNET_ENOMEM. */
+
+static int read_optional_keys(const json_t *value, struct zn_key_pair **keys)
+{
+    if (!value)
+        return 0;
+    *keys = zn_key_pair_new();
+    if (!*keys)
+        return ZMQNET_ENOMEM;
+    if (!zn_json_read_key(value, (*keys)->secret_key))
+        return ZMQNET_ECONFIG;
+    zn_key_derive((*keys)->public_key, (*keys)->secret_key);
+    return 0;
+}
+
+static bool read_lists(const json_t *object, struct zn_machine_state *state)
+{
+    const json_t *former = json_object_get(object, "former_secret_keys");
+    const json_t *dropped = json_object_get(object, "dropped");
+    struct zn_key_pair *keys = state->keys;
+    if (json_array_size(former) > ZN_FORMER_KEYS_MAX || json_array_size(dropped) > ZN_MACHINES_MAX)
+        return false;
+    for (; keys->former_n < json_array_size(former); keys->former_n++)
+        if (!zn_json_read_key(json_array_get(former, keys->former_n), keys->former[keys->former_n]))
+            return false;
+    for (; state->dropped_n < json_array_size(dropped); state->dropped_n++) {
+        const json_t *element = json_array_get(dropped, state->dropped_n);
+        struct zn_dropped_machine *machine = &state->dropped[state->dropped_n];
+        if (!zn_json_get_name(element, "name", machine->name) ||
+            !zn_json_read_key(json_object_get(element, "key"), machine->key) ||
+            !zn_json_get_text(element, "address", machine->address, sizeof machine->address))
+            return false;
+    }
+    return true;
+}
+
+static bool read_membership(const json_t *object, struct zn_machine_state *state)
+{
+    const char *standing = json_string_value(json_object_get(object, "standing"));
+    for (state->standing = ZN_UNJOINED; !standing || strcmp(standing, standings[state->standing]);)
+        if (state->standing++ == ZN_SUPERSEDED)
+            return false;
+    if (state->standing == ZN_UNJOINED)
+        return true;
+    if (!zn_document_from_json(json_object_get(object, "document"), &state->document))
+        return false;
+    zn_document_set_addresses(&state->document, json_object_get(object, "addresses"));
+    int self = zn_document_find(&state->document, state->name);
+    return self >= 0 && self == zn_document_find_key(&state->document, state->keys->public_key);
+}
+
+static int decode(const json_t *managed, struct zn_machine_state *state)
+{
+    const json_t *object = json_object_get(managed, "state");
+    struct zn_host_port address;
+    zn_key_derive(state->keys->public_key, state->keys->secret_key);
+    state->resets_system_log = zn_json_is_set(object, "resets_system_log");
+    state->restores = zn_json_is_set(object, "restores");
+    bool is_valid =
+        zn_json_get_name(managed, "machine", state->name) && state->name[0] &&
+        zn_json_get_name(object, "given_name", state->given_name) &&
+        zn_json_get_text(object, "listen_host", state->listen_host, sizeof state->listen_host) &&
+        zn_json_get_text(object, "address", state->address, sizeof state->address) &&
+        zn_host_port_parse(state->address, 0, &address) &&
+        zn_json_read_key(json_object_get(object, "join_invitation"), state->join_invitation) &&
+        zn_json_read_key(json_object_get(object, "used_invitation"), state->used_invitation) &&
+        zn_json_read_id(json_object_get(object, "aside_id"), &state->aside_id) &&
+        read_lists(object, state) && read_membership(object, state);
+    int rc = is_valid ? 0 : ZMQNET_ECONFIG;
+    if (rc == 0)
+        rc = read_optional_keys(json_object_get(object, "next_secret_key"), &state->next_keys);
+    if (rc == 0)
+        rc = read_optional_keys(json_object_get(object, "join_secret_key"), &state->join_keys);
+    return rc;
+}
+
+/* Returns like zn_state_load(). */
+static int load_file(struct zn_machine_state *state, const char *dir, const char *name,
+                     struct zmqnet_diag *diag)
+{
+    char path[PATH_MAX + sizeof "/" COPY];
+    json_t *root;
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    zn_state_clear(state);
+    memset(state, 0, sizeof *state);
+    state->keys = zn_key_pair_new();
+    if (!state->keys)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    int rc = zn_keyed_peers_read(path, &root, state->keys->secret_key, diag);
+    if (rc == ZMQNET_ESYSTEM && (errno == ENOENT || errno == ENOTDIR))
+        return 1;
+    if (rc == 0)
+        rc = decode(json_object_get(root, ZN_MANAGED_MEMBER), state);
+    json_decref(root);
+    if (rc == ZMQNET_ENOMEM)
+        return zn_error_set(diag, rc, "out of memory");
+    if (rc != ZMQNET_ECONFIG)
+        return rc;
+    return zn_error_set_for_path(diag, rc, path,
+                                 " is damaged, or is from a later release. If you have no later "
+                                 "release, move it and " COPY
+                                 " away. A machine that was alone then "
+                                 "continues with its data, and any other machine must join again");
+}
+
+int zn_state_load(struct zn_machine_state *state, const char *dir, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag of_file, of_copy;
+    int rc = load_file(state, dir, ZN_MACHINE_FILE, &of_file);
+    if (rc == 0)
+        return 0;
+    bool may_be_damaged = rc == 1 || rc == ZMQNET_ECONFIG || rc == ZMQNET_ESYSTEM;
+    int copy_rc = may_be_damaged ? load_file(state, dir, COPY, &of_copy) : 1;
+    if (copy_rc == 0) {
+        (void)zn_state_store(state, dir); /* the clients read only the original */
+        return 0;
+    }
+    zn_state_clear(state);
+    memset(state, 0, sizeof *state);
+    if (rc == 1 && copy_rc == 1)
+        return 1;
+    *diag = rc == 1 ? of_copy : of_file;
+    return diag->code;
+}
