@@ -73,8 +73,8 @@ struct zmqnet_cluster_options {
  *                    machine of a cluster can change its name.
  *            listen  "ADDRESS[:PORT]". Without a port, the machine keeps its last port, or takes
  *                    ZMQNET_CLUSTER_PORT, or else any free port. With NULL, a new cluster of one
- *                    cannot be reached from the network, and so cannot invite. Any other machine then
- *                    listens where it did before, or else on all addresses.
+ *                    cannot be reached from the network, and so cannot invite. Any other machine
+ *                    then listens where it did before, or else on all addresses.
  * diag       on failure, receives the problem and its remedy. May be NULL.
  * Returns 0, an error of zmqnet_open() or zmqnet_raft_open(), or:
  * ZMQNET_EINVAL    an option is invalid, or the token is mistyped

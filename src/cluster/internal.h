@@ -12,7 +12,7 @@
  *   recover.c     continues with this machine alone
  *   join.c        presents a token to another cluster
  *   changes.c     commits or forwards edits, takes second steps, and rotates the key
- *   sync.c        asks the other machines for their documents and reports, and finds their addresses
+ *   sync.c        asks the other machines for documents and reports, and finds their addresses
  *   system_log.c  the log that orders the versions of the document
  *   install.c     stores the state, and then passes it to the node
  *   directory.c   the machine's directory

@@ -16,6 +16,20 @@
 
 static bool is_beside_machine(const zmqnet_node *node) { return node->file->managed.machine[0]; }
 
+int zn_follow_read_key(const char *path, struct zn_key_pair **keys, struct zmqnet_diag *diag)
+{
+    json_t *root = NULL;
+    *keys = zn_key_pair_new();
+    int rc = *keys ? zn_keyed_peers_read(path, &root, (*keys)->secret_key, diag) : ZMQNET_ENOMEM;
+    json_decref(root);
+    if (rc == 0) {
+        zn_key_derive((*keys)->public_key, (*keys)->secret_key);
+        return 0;
+    }
+    zn_key_pair_free(keys);
+    return diag->code = rc == ZMQNET_ENOMEM ? rc : ZMQNET_ESECURITY;
+}
+
 /* Takes over `keys`, which may be NULL. */
 static int install(zmqnet_node *node, const zmqnet_peers *file, struct zn_key_pair *keys)
 {
@@ -60,7 +74,7 @@ static void reread(zmqnet_node *node)
     zmqnet_peers *file = NULL;
     struct zn_key_pair *keys = NULL;
     if (zmqnet_peers_load(path, &file, NULL, 0, NULL) == 0 && file->managed.machine[0] &&
-        zn_node_read_keys(node, file, NULL, &keys, &unread) == 0 && install(node, file, keys) == 0)
+        zn_follow_read_key(path, &keys, &unread) == 0 && install(node, file, keys) == 0)
         follow->stamp = stamp;
     zmqnet_peers_free(&file);
 }
@@ -84,7 +98,7 @@ static bool is_wanted(const zmqnet_node *node, const zmqnet_peers *offered)
         return false;
     for (size_t i = 0; kinship == ZN_KIN_SAME && i < offered->n && i < best->n; i++) {
         const struct zn_peers_replica *replica = &offered->replicas[i];
-        int peer = zn_node_find(node, replica->owner.name);
+        int peer = zmqnet_peers_find(node->peers, replica->owner.name);
         if (peer >= 0 && !zn_mesh_is_up(node->mesh, peer) &&
             strcmp(replica->endpoint, best->replicas[i].endpoint) != 0)
             return true;

@@ -23,6 +23,8 @@ struct zn_follow {
     zmqnet_peers *offered; /* an answer that the next turn installs, or NULL */
 };
 
+/* Reads the key pair in the peers file at `path`. Returns 0, or the code of `diag`. Blocks. */
+int zn_follow_read_key(const char *path, struct zn_key_pair **keys, struct zmqnet_diag *diag);
 /* Notes a message from a machine. The caller must not pass the kind CLUSTER to the mesh. */
 void zn_follow_receive(zmqnet_node *node, zn_return_address from, const struct zn_msg *msg);
 /* Installs a changed peers file. Call it in the loop, outside of a step. */

@@ -75,20 +75,6 @@ static int check_fd_limit(const zmqnet_node *node, struct zmqnet_diag *diag)
                         (unsigned long long)zn_fd_limit(), (unsigned long long)needed);
 }
 
-static int read_key_in_peers(const char *path, struct zn_key_pair **keys, struct zmqnet_diag *diag)
-{
-    json_t *root = NULL;
-    *keys = zn_key_pair_new();
-    int rc = *keys ? zn_keyed_peers_read(path, &root, (*keys)->secret_key, diag) : ZMQNET_ENOMEM;
-    json_decref(root);
-    if (rc == 0) {
-        zn_key_derive((*keys)->public_key, (*keys)->secret_key);
-        return 0;
-    }
-    zn_key_pair_free(keys);
-    return diag->code = rc == ZMQNET_ENOMEM ? rc : ZMQNET_ESECURITY;
-}
-
 int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const char *path,
                       struct zn_key_pair **keys, struct zmqnet_diag *diag)
 {
@@ -97,7 +83,7 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
     if (node->data_dir && !*node->local_replica) /* it never uses the network */
         return 0;
     if (peers->managed.path[0] && peers->security == ZMQNET_SECURITY_REQUIRED)
-        return read_key_in_peers(peers->managed.path, keys, diag);
+        return zn_follow_read_key(peers->managed.path, keys, diag);
     if (!path && peers->security != ZMQNET_SECURITY_REQUIRED)
         return 0;
     if (!path)

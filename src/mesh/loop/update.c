@@ -147,8 +147,8 @@ static bool has_pinned(const zmqnet_node *node, const struct zn_contact *contact
 
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n)
 {
-    /* A managed cluster lists a machine until no log needs it. Any other contact in a log is from an
-     * old configuration, and its key is retired. */
+    /* A managed cluster lists a machine until no log needs it. Any other contact in a log is from
+     * an old configuration, and its key is retired. */
     if (node->manager || has_pinned(node, contacts, n))
         return 0;
     const zmqnet_peers *pinned = zn_contacts_to_peers(contacts, n);

@@ -53,5 +53,7 @@ int zn_local_ask(const char *data_dir, struct zn_local_replica *replica, struct 
     int rc = zmqnet_peers_parse((const char *)exchange.answer->data, exchange.answer->bytes,
                                 &replica->peers, NULL, 0, NULL);
     zn_blob_drop(&exchange.answer);
-    return rc == 0 ? 0 : zn_local_explain(data_dir, rc == ZMQNET_ENOMEM ? ENOMEM : EPROTO, diag);
+    if (rc == 0)
+        return 0;
+    return zn_local_explain(data_dir, rc == ZMQNET_ENOMEM ? ENOMEM : EPROTO, diag);
 }
