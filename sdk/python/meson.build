@@ -20,6 +20,7 @@ package_dir = python.get_install_dir() / 'zmqnet'
 
 shared_module('_native',
   'native/calls.c',
+  'native/cluster.c',
   'native/core.c',
   'native/http.c',
   'native/items.c',

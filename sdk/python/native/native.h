@@ -17,6 +17,7 @@
  *
  *   module.c    the constants, and the assembly of the module
  *   service.c   the settings and the directory of a service, and the records of a backup
+ *   cluster.c   the operations of a managed cluster
  *   core.c      Driver, World and Release: the service core, at a replica and in a sandbox
  *   plan.c      Plan: converts between the values of a type and JSON
  *   json.c      reads and writes plain JSON
@@ -202,8 +203,9 @@ uint64_t py_next_time(uint32_t function, uint64_t after_us, void *log);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
 
-/* ---- keys.c, plan.c, core.c and service.c ---- */
+/* ---- keys.c, plan.c, core.c, cluster.c and service.c ---- */
 
+bool py_add_cluster(PyObject *module);
 bool py_add_core(PyObject *module);
 bool py_add_keys(PyObject *module);
 bool py_add_plan(PyObject *module);

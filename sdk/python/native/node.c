@@ -3,6 +3,7 @@
 
 #include "base/errors.h"
 #include "mesh/api/update.h"
+#include "zmqnet_cluster.h"
 
 static PyTypeObject *node_type;
 
@@ -88,27 +89,52 @@ static int to_optional_peers(PyObject *value, void *peers)
     return value == Py_None || py_to_peers(value, peers);
 }
 
+/* Fills a `struct zmqnet_cluster_options` from (dir, create, join, set_aside, advertise). */
+static int to_machine(PyObject *tuple, void *to)
+{
+    struct zmqnet_cluster_options *machine = to;
+    int create, set_aside;
+    if (!PyArg_ParseTuple(tuple, "ypzpz", &machine->dir, &create, &machine->join, &set_aside,
+                          &machine->advertise))
+        return false;
+    machine->create = create;
+    machine->set_aside = set_aside;
+    return true;
+}
+
 static PyObject *node_open(struct py_node *self, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"peers",         "name",      "via",
-                            "key",           "listen",    "data_dir",
-                            "message_max",   "log_level", "stop_snapshot_ms",
-                            "has_events",    "reload",    "reload_key",
-                            "local_replica", NULL};
+    static char *names[] = {"peers",
+                            "name",
+                            "via",
+                            "key",
+                            "listen",
+                            "data_dir",
+                            "message_max",
+                            "log_level",
+                            "stop_snapshot_ms",
+                            "has_events",
+                            "reload",
+                            "reload_key",
+                            "local_replica",
+                            "machine",
+                            "beside",
+                            NULL};
     struct zmqnet_options options = {.queued = true};
     const zmqnet_peers *peers = NULL;
-    const char *data_dir = NULL, *reload_key = NULL;
+    struct zmqnet_cluster_options machine = {0};
+    const char *data_dir = NULL, *reload_key = NULL, *beside = NULL;
     Py_ssize_t message_max = 0;
     int log_level = 0, has_events = false;
     PyObject *reload = Py_None;
     if (self->node)
         return PyErr_Format(PyExc_ValueError, "the node is already open");
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&|$O&O&O&O&O&niIpOO&O&", names,
-                                     to_optional_peers, &peers, py_to_name, &options.name,
-                                     py_to_name, &options.via, py_to_name, &options.key, py_to_name,
-                                     &options.listen, py_to_name, &data_dir, &message_max,
-                                     &log_level, &options.stop_snapshot_ms, &has_events, &reload,
-                                     py_to_name, &reload_key, py_to_name, &options.local_replica) ||
+    if (!PyArg_ParseTupleAndKeywords(
+            args, keywords, "O&|$O&O&O&O&O&niIpOO&O&O&y", names, to_optional_peers, &peers,
+            py_to_name, &options.name, py_to_name, &options.via, py_to_name, &options.key,
+            py_to_name, &options.listen, py_to_name, &data_dir, &message_max, &log_level,
+            &options.stop_snapshot_ms, &has_events, &reload, py_to_name, &reload_key, py_to_name,
+            &options.local_replica, to_machine, &machine, &beside) ||
         !keep_reload(self, reload, reload_key, &options))
         return NULL;
     options.data_dir = options.name ? NULL : data_dir;
@@ -119,7 +145,12 @@ static PyObject *node_open(struct py_node *self, PyObject *args, PyObject *keywo
     struct zmqnet_diag diag = {0};
     zmqnet_node *node = NULL;
     int status;
-    PY_BLOCKING(status = zmqnet_raft_open_node(&node, peers, &options, data_dir, &diag));
+    if (machine.dir)
+        PY_BLOCKING(status = zmqnet_cluster_open(&node, &machine, &options, &diag));
+    else if (beside)
+        PY_BLOCKING(status = zmqnet_cluster_connect(&node, beside, &options, &diag));
+    else
+        PY_BLOCKING(status = zmqnet_raft_open_node(&node, peers, &options, data_dir, &diag));
     self->node = node;
     if (status == 0)
         Py_INCREF((PyObject *)self);
@@ -204,6 +235,24 @@ static PyObject *answer(struct py_node *self, PyObject *args)
 }
 
 /* ---- operation ---- */
+
+static PyObject *name_in_use(struct py_node *self, PyObject *unused)
+{
+    return is_open(self) ? py_text(zmqnet_node_name(self->node)) : NULL;
+}
+
+static PyObject *check_cluster(struct py_node *self, PyObject *unused)
+{
+#define STATE_NAME(name, value, text) [value] = text,
+    static const char *const names[] = {ZMQNET_CLUSTER_STATES(STATE_NAME)};
+#undef STATE_NAME
+    struct zmqnet_diag diag = {0};
+    enum zmqnet_cluster_state state = ZMQNET_CLUSTER_UNMANAGED;
+    if (!is_open(self))
+        return NULL;
+    int status = zmqnet_cluster_check(self->node, &state, &diag);
+    return Py_BuildValue("iNs", status, py_text(diag.text), names[state]);
+}
 
 static PyObject *peers_in_use(struct py_node *self, PyObject *unused)
 {
@@ -310,6 +359,8 @@ bool py_add_node(PyObject *module)
         PY_METHOD("stop", stop, METH_VARARGS),
         PY_METHOD("take", take, METH_VARARGS),
         PY_METHOD("answer", answer, METH_VARARGS),
+        PY_METHOD("name", name_in_use, METH_NOARGS),
+        PY_METHOD("check_cluster", check_cluster, METH_NOARGS),
         PY_METHOD("peers", peers_in_use, METH_NOARGS),
         PY_METHOD("update_peers", update_peers, METH_VARARGS),
         PY_METHOD("reload", reload, METH_VARARGS),

@@ -49,20 +49,22 @@ static int to_names(PyObject *list, void *to)
 
 static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"services", "is_client", "peers", "name",       "data_dir",
-                            "key_file", "listen",    "http",  "http_token", NULL};
+    static char *names[] = {"services",  "is_client", "peers", "name",       "data_dir",
+                            "key_file",  "listen",    "http",  "http_token", "join",
+                            "advertise", "set_aside", NULL};
     struct zn_service_names services;
     struct zn_service_options given = {.services = &services};
     struct zn_service_settings found;
     struct zmqnet_diag diag;
-    int is_client;
-    if (!PyArg_ParseTupleAndKeywords(args, keywords, "O&pO&O&O&O&O&O&O&", names, to_names,
-                                     &services, &is_client, py_to_name, &given.peers, py_to_name,
-                                     &given.name, py_to_name, &given.data_dir, py_to_name,
-                                     &given.key, py_to_name, &given.listen, py_to_name, &given.http,
-                                     py_to_name, &given.http_token))
+    int is_client, set_aside;
+    if (!PyArg_ParseTupleAndKeywords(
+            args, keywords, "O&pO&O&O&O&O&O&O&zzp", names, to_names, &services, &is_client,
+            py_to_name, &given.peers, py_to_name, &given.name, py_to_name, &given.data_dir,
+            py_to_name, &given.key, py_to_name, &given.listen, py_to_name, &given.http, py_to_name,
+            &given.http_token, &given.join, &given.advertise, &set_aside))
         return NULL;
     given.is_client = is_client;
+    given.set_aside = set_aside;
     if (zn_service_find_settings(&found, &given, environment, &diag) != 0)
         return fail(&diag);
     PyObject *settings = PyDict_New();
@@ -73,7 +75,10 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     py_put(&settings, "listen", path_or_none(found.listen));
     py_put(&settings, "http", path_or_none(found.http));
     py_put(&settings, "http_token", path_or_none(found.http_token));
-    py_put(&settings, "is_solo", PyBool_FromLong(found.is_solo));
+    py_put(&settings, "is_managed", PyBool_FromLong(found.is_managed));
+    py_put(&settings, "join", path_or_none(found.join));
+    py_put(&settings, "advertise", path_or_none(found.advertise));
+    py_put(&settings, "set_aside", PyBool_FromLong(found.set_aside));
     py_put(&settings, "ignores_peers", PyBool_FromLong(found.ignores_peers));
     py_put(&settings, "uses_socket", PyBool_FromLong(found.uses_socket));
     py_put(&settings, "asks_for_peers", PyBool_FromLong(found.asks_for_peers));
@@ -105,17 +110,6 @@ static PyObject *check_directory(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "yO&", &dir, to_names, &services))
         return NULL;
     return py_outcome(zn_service_check_directory(dir, &services, &diag), &diag);
-}
-
-static PyObject *make_solo_peers(PyObject *module, PyObject *args)
-{
-    struct zmqnet_diag diag = {0};
-    const char *dir;
-    int needs_port, status;
-    if (!PyArg_ParseTuple(args, "yp", &dir, &needs_port))
-        return NULL;
-    PY_BLOCKING(status = zn_service_make_solo_peers(dir, needs_port, &diag));
-    return py_outcome(status, &diag);
 }
 
 /* read_backup(path, function) calls the function with a Txn on the backup's records. The result is
@@ -153,7 +147,6 @@ bool py_add_service(PyObject *module)
         PY_METHOD("find_settings", find_settings, PY_KEYWORDS),
         PY_METHOD("find_log_defaults", find_log_defaults, METH_NOARGS),
         PY_METHOD("check_directory", check_directory, METH_VARARGS),
-        PY_METHOD("make_solo_peers", make_solo_peers, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
         PY_METHOD("default_records_limit", default_records_limit, METH_NOARGS),
         {0},

@@ -282,6 +282,9 @@ PyObject *py_status(const zmqnet_status *from)
     PUT_LIST("logs", py_log_status, zmqnet_status_log, from->logs_n);
     PUT("steps", steps);
     MEMBER(steps_age_us);
+    uint32_t code = from->cluster_problem_code;
+    PUT("cluster_problem_code", py_text(code != 0 ? zmqnet_problem_name(code) : NULL));
+    MEMBER(cluster_problem);
     return fields;
 }
 

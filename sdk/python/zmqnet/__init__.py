@@ -34,6 +34,7 @@ except ImportError as error:
         "start Python elsewhere, or run `make`"
     ) from None
 from ._inbox import Message
+from .cluster import AsyncCluster, Cluster, Recovery
 from .health import Health, Machine, Problem
 from .log import BackupSchedule, Log
 from .node import Client, Node
@@ -42,6 +43,7 @@ from .replica import Replica
 from .results import (
     Delivery,
     Error,
+    HasData,
     NeverSent,
     NoLeader,
     NoQuorum,
@@ -135,6 +137,7 @@ else:
 __version__ = "0.5.0.dev0"
 
 __all__ = [
+    "AsyncCluster",
     "AsyncOperator",
     "AsyncService",
     "AsyncServiceWatch",
@@ -142,6 +145,7 @@ __all__ = [
     "Backup",
     "BackupSchedule",
     "Client",
+    "Cluster",
     "CommandMethod",
     "Connection",
     "Context",
@@ -150,6 +154,7 @@ __all__ = [
     "Error",
     "Failed",
     "FunctionStatus",
+    "HasData",
     "Health",
     "Heard",
     "IfAbsent",
@@ -179,6 +184,7 @@ __all__ = [
     "QueryMethod",
     "Range",
     "Receipt",
+    "Recovery",
     "Refused",
     "Rehearsal",
     "Replica",

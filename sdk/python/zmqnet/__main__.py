@@ -125,6 +125,22 @@ def add_replica_options(p: Parser) -> None:
         help="the address to listen on (default: the address in the peers file)",
     )
     p.add_argument(
+        "--join",
+        metavar="TOKEN",
+        help="join a managed cluster (ZMQNET_JOIN keeps the token out of the process list)",
+    )
+    p.add_argument(
+        "--set-aside",
+        action="store_true",
+        default=None,
+        help="join even if this machine has data, and move that data to a subdirectory",
+    )
+    p.add_argument(
+        "--advertise",
+        metavar="HOST[:PORT]",
+        help="the address under which the others in a managed cluster reach this machine",
+    )
+    p.add_argument(
         "--http",
         metavar="ADDRESS:PORT",
         help="serve the status page, health checks and metrics at this address",

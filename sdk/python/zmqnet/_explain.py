@@ -144,6 +144,10 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"the {noun} was not run, because the replicas have unrelated copies of {log}. Choose "
             f"one copy, and stop the replicas that have the other. {SEE_STATUS}"
         ),
+        lib.ECLUSTER: (
+            f"the {noun} was not run, because the machine is joining a cluster, is recovering, or "
+            f"has left its cluster. {SEE_STATUS}"
+        ),
         lib.EDIVERGED: (
             f"the {noun} was not run, because the replica's state of {log} has diverged. "
             f"{SEE_STATUS}"

@@ -29,6 +29,7 @@ CAUSE_NO_RIGHT: int
 CAUSE_TOO_OLD: int
 CHANNEL_MAX: int
 CHANNEL_REPLICAS: int
+CLUSTER_TIMEOUT_MS: int
 CODE_MAYBE_DONE: int
 CODE_TRY_ANOTHER: int
 EABORTED: int
@@ -37,11 +38,13 @@ EADDRINUSE: int
 EAPPLY: int
 ECLASH: int
 ECLOSED: int
+ECLUSTER: int
 ECONFIG: int
 ECONFLICT: int
 EDEADLK: int
 EDIVERGED: int
 EFULL: int
+EHASDATA: int
 EHELLO: int
 EINCARNATION: int
 EINVAL: int
@@ -56,6 +59,7 @@ ENOSPACE: int
 ENTRY_MAX: int
 EPROTO: int
 EREFUSED: int
+EREOPEN: int
 EREPLY: int
 ESECURITY: int
 ESTATE: int
@@ -260,8 +264,12 @@ class Node:
         reload: Callable[[bool], Outcome] | Name = None,
         reload_key: Name = None,
         local_replica: Name = None,
+        machine: tuple[bytes, bool, str | None, bool, str | None] = ...,
+        beside: bytes = ...,
     ) -> Outcome:
-        """`reload` is a function that gets `force`, or the path of the peers file."""
+        """`reload` is a function that gets `force`, or the path of the peers file. `machine` opens
+        a machine of a managed cluster: (dir, create, join, set_aside, advertise). `beside` opens a
+        client of the machine in that directory."""
     def close(self) -> None: ...
     def __bool__(self) -> bool:
         """Whether the node is open."""
@@ -274,6 +282,9 @@ class Node:
     def take(self, queue: int, waits: bool, /) -> list[Item] | None:
         """Returns None if the node has stopped and the queue is empty."""
     def answer(self, token: int, code: int, reply: bytes, /) -> int: ...
+    def name(self) -> str: ...
+    def check_cluster(self) -> tuple[int, str, str]:
+        """Returns the status, the text of a failure, and the name of the machine's state."""
     def peers(self) -> PeersFile: ...
     def update_peers(self, peers: PeersFile, key: Name, force: bool, /) -> Outcome: ...
     def reload(
@@ -363,6 +374,22 @@ class Plan:
     def read(self, text: bytes, scope: object, /) -> Any: ...
     def write(self, value: object, scope: object, /) -> bytes: ...
 
+# ---- cluster.c ----
+
+def cluster_invite(dir: bytes, timeout_ms: int, role: str | None, /) -> tuple[int, str, str]: ...
+def cluster_join(
+    dir: bytes, timeout_ms: int, token: str, name: str | None, set_aside: bool, /
+) -> Outcome: ...
+def cluster_wait(dir: bytes, timeout_ms: int, /) -> Outcome: ...
+def cluster_remove(dir: bytes, timeout_ms: int, name: str, is_stolen: bool, /) -> Outcome: ...
+def cluster_meet(dir: bytes, timeout_ms: int, addresses: tuple[str, ...], /) -> Outcome: ...
+def cluster_rotate(dir: bytes, timeout_ms: int, /) -> Outcome: ...
+def cluster_grant(dir: bytes, timeout_ms: int, name: str, right: str, path: bytes, /) -> Outcome: ...
+def cluster_revoke(dir: bytes, timeout_ms: int, name: str, /) -> Outcome: ...
+def cluster_recover(
+    dir: bytes, timeout_ms: int, backup: Name, /
+) -> tuple[int, str, tuple[bool, int, str]]: ...
+
 # ---- service.c ----
 
 def find_settings(
@@ -375,10 +402,12 @@ def find_settings(
     listen: str | None,
     http: str | None,
     http_token: bytes | None,
+    join: str | None,
+    advertise: str | None,
+    set_aside: bool,
 ) -> tuple[int, str, Any]: ...
 def find_log_defaults() -> tuple[int, str, Any]: ...
 def check_directory(directory: bytes, services: list[str], /) -> tuple[int, str]: ...
-def make_solo_peers(directory: bytes, needs_port: bool, /) -> tuple[int, str]: ...
 def default_records_limit() -> int: ...
 def read_backup(
     path: bytes, function: Callable[[Txn], object], /

@@ -76,7 +76,7 @@ class Log:
     state               A State, or Shards for a sharded log. Use a new object each time a replica
                         starts, because the log is replayed at startup.
     data_dir            The data directory, which no other replica may use. It is created, with its
-                        parents, if it is missing.
+                        parents, if it is missing. In a managed cluster, pass None.
     name                Distinguishes the logs of a mesh. It must be the same at all replicas.
     program             The name of the program. A program with another name cannot hold this log's
                         state or restore its backups.
@@ -106,7 +106,7 @@ class Log:
     def __init__(
         self,
         state: State | Shards,
-        data_dir: Path,
+        data_dir: Path | None,
         name: str = "",
         *,
         program: str = "",
@@ -150,7 +150,7 @@ class Log:
         self._state: typing.Any = state
         self._on_leadership = on_leadership
         self._options = dict[str, typing.Any](
-            data_dir=os.fsencode(data_dir),
+            data_dir=None if data_dir is None else os.fsencode(data_dir),
             name=name,
             program=program,
             version=version,

@@ -18,6 +18,7 @@ from ._calls import Call, CallOptions, Calls, Kind, outcome_of
 from ._explain import Facts, explain
 from ._handle import Handle
 from ._threads import Mailbox, Thread, locked
+from .cluster import Cluster
 from .health import Health, read_health
 from .peers import Peers
 from .results import (
@@ -33,6 +34,7 @@ from .results import (
     failure,
     retry_token_of,
     to_bytes,
+    to_ms,
 )
 from .status import Status, read_status
 from .watch import Watch
@@ -43,7 +45,6 @@ T = typing.TypeVar("T")
 AnyClient = typing.TypeVar("AnyClient", bound="Client")
 
 QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJORITY}
-TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
 BACKUP_TIMEOUT_MAX_S = (1 << 32) // 1000
 MESSAGE_MAX_MAX = 1 << 30
 HASH_MAX = (1 << 64) - 1
@@ -51,15 +52,6 @@ NO_LOGGING = lib.LEVEL_ERROR + 1
 
 nodes: weakref.WeakSet[Node] = weakref.WeakSet()
 closers: set[Thread] = set()  # of clients
-
-
-def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S, name: str = "timeout") -> int:
-    """None is 0, the library's default."""
-    if seconds is None:
-        return 0
-    if not isinstance(seconds, (int, float)) or not 0 < seconds <= max_s:
-        raise ValueError(f"`{name}` must be above 0 and at most {max_s} seconds, not {seconds!r}")
-    return int(1000 * seconds) or 1
 
 
 def in_range(name: str, value: int, low: int, high: int) -> int:
@@ -116,13 +108,15 @@ class Node:
 
     def __init__(
         self,
-        peers: Path | Peers | None,
+        peers: Path | Peers | Cluster | None,
         key: Path | None,
         timeout: float | None,
         message_max: int | None,
     ) -> None:
         self._default_timeout_ms = to_ms(timeout)
-        self._source = peers if peers is None or isinstance(peers, Peers) else os.fspath(peers)
+        self._source = (
+            peers if peers is None or isinstance(peers, (Peers, Cluster)) else os.fspath(peers)
+        )
         self._key = key
         self._timeout = timeout
         self._message_max = 0
@@ -433,7 +427,7 @@ class Node:
 
     def _open(self, can_reload: bool = False, **options: typing.Any) -> None:
         """`can_reload`: an operator can make the node read its peers file again."""
-        peers = self._source
+        peers = None if isinstance(self._source, Cluster) else self._source
         if isinstance(peers, str):
             self._source = os.path.abspath(peers)  # the program may change its directory
             peers = Peers.load(peers)
@@ -583,7 +577,9 @@ class Client(Node):
     """A client of a mesh. It makes calls through the replicas, and is not a replica itself.
 
     peers        The path of a peers file, or a Peers object. It can be omitted with `data_dir`,
-                 whose replica must then be running, and is asked for its peers file.
+                 whose replica must then be running, and is asked for its peers file. In a managed
+                 cluster, pass the file from Cluster.grant(), or the Cluster of a machine that runs
+                 on this host. The client then follows all changes of the cluster.
     via          The name of the only replica to call through. By default the client uses any
                  replica.
     key          The client's key file, if the mesh uses keys. The default is keys/client.key in the
@@ -603,7 +599,7 @@ class Client(Node):
 
     def __init__(
         self,
-        peers: Path | Peers | None = None,
+        peers: Path | Peers | Cluster | None = None,
         via: str | None = None,
         key: Path | None = None,
         timeout: float | None = None,
@@ -618,7 +614,10 @@ class Client(Node):
         super().__init__(peers, key, timeout, message_max)
         self._log = log
         directory = None if data_dir is None else os.fsencode(data_dir)
-        self._open(via=via, log_level=NO_LOGGING, data_dir=directory, local_replica=local_replica)
+        options = {"via": via, "data_dir": directory, "local_replica": local_replica}
+        if isinstance(peers, Cluster):
+            options["beside"] = os.fsencode(peers.data_dir)
+        self._open(False, log_level=NO_LOGGING, **options)
         self._finalizer = weakref.finalize(self, close_client, self._handle, self._calls)
 
     def trace(self, name: str, id: str, *, timeout: float | None = None) -> Status:

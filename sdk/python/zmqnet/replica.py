@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import contextlib
 import functools
 import logging
 import math
 import os
+import queue
 import re
 import typing
 
@@ -19,6 +21,7 @@ from ._calls import Call, Calls, Kind, outcome_of
 from ._handle import Handle
 from ._inbox import Handler, Inbox
 from ._threads import Dispatcher, Mailbox, Thread, locked
+from .cluster import Cluster, check_token
 from .log import BackupSchedule, Log
 from .node import Node, in_range
 from .peers import Peers
@@ -32,6 +35,7 @@ AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
 STOP_SNAPSHOT_MAX_S = 86400
 GRACE_MAX_S = 60
+CLUSTER_POLL_SECONDS = 0.05
 REASON_BYTES_MAX = 500  # the library would cut a longer text in the middle of a character
 NOT_STARTED = "the replica is not started. Call start(), or use `with replica:`"
 SHARD_NAME = re.compile(r"(.+)\.\d+-of-\d+")
@@ -70,6 +74,17 @@ def refuse(_message: object) -> None:
     )
 
 
+def await_end(handle: Handle, report: typing.Callable[[Error], None]) -> None:
+    """Polls, because a thread of the library must not wait for the GIL."""
+    while not handle.is_stopping:
+        status, text, _ = handle.node.check_cluster()
+        if status != 0:
+            report(failure(status, text))
+            return
+        with contextlib.suppress(queue.Empty):
+            Mailbox().get(CLUSTER_POLL_SECONDS)
+
+
 class Replica(Node):
     """A replica, which handles messages and can run hand-written state machines. To run a service,
     use open() instead.
@@ -85,7 +100,7 @@ class Replica(Node):
         with replica:
             replica.send("hello")
 
-    peers                  The path of a peers file, or a Peers object.
+    peers                  The path of a peers file, a Peers object, or a Cluster.
     name                   This replica's name in the peers file.
     key                    The key file. The default is keys/NAME.key in the directory of the peers
                            file, if that key file exists.
@@ -110,12 +125,30 @@ class Replica(Node):
     Pass `state` to give the replica a replicated log. `log` is the name of that log, and `data_dir`
     defaults to NAME.log, where NAME is the replica's name. See Log for the options from `program`
     to `on_leadership`. Pass any further logs in `logs`. A call that does not name a log uses the
-    first log."""
+    first log.
+
+    With a Cluster, the replica is the machine of a managed cluster in that directory, which also
+    contains its key and its logs. `name` defaults to the stored name, or else to the host name. The
+    sole machine of a cluster can be reached from the network only if `listen` is set.
+
+        replica = Replica(Cluster("machine.data"), create=True, listen="0.0.0.0")
+
+    create                 Creates a cluster of one machine, unless the directory belongs to a
+                           cluster, or `join` is set.
+    join                   A token from Cluster.invite(). The machine joins after start(), and
+                           refuses calls until then. The token is ignored once it has joined.
+    set_aside              For `join`, as in Cluster.join().
+    advertise              The "HOST[:PORT]" under which others reach this machine, if it is behind
+                           NAT or has a name in DNS.
+    on_end                 Called with an Error, in a dedicated thread, when the replica refuses all
+                           further calls and must be stopped. If the Error's name is "EREOPEN", a
+                           join or a recovery has replaced the machine's data. Start a new Replica
+                           with a new state then. Any other Error says why `join` has failed."""
 
     def __init__(
         self,
-        peers: Path | Peers,
-        name: str,
+        peers: Path | Peers | Cluster,
+        name: str | None = None,
         *,
         key: Path | None = None,
         timeout: float | None = None,
@@ -143,8 +176,29 @@ class Replica(Node):
         stop_on_divergence: bool = False,
         on_leadership: typing.Callable[[int], object] | None = None,
         logs: typing.Iterable[Log] = (),
+        create: bool = False,
+        join: str | None = None,
+        set_aside: bool = False,
+        advertise: str | None = None,
+        on_end: typing.Callable[[Error], object] | None = None,
     ) -> None:
-        if not name:
+        check_flags(create=create, set_aside=set_aside)
+        check_token("join", join or "")
+        self._machine: dict[str, object] = {}  # for Node.open()
+        if isinstance(peers, Cluster):
+            if key or on_reload or data_dir:
+                raise TypeError(
+                    "a machine of a managed cluster keeps its key, its peers and its logs in its "
+                    "directory, so it cannot have the options `key`, `on_reload` and `data_dir`"
+                )
+            directory = os.fsencode(peers.data_dir)
+            self._machine["machine"] = directory, create, join or None, set_aside, advertise or None
+        elif create or join or set_aside or advertise or on_end:
+            raise TypeError(
+                "options such as `create` and `join` configure a managed cluster. Pass "
+                "zmqnet.Cluster(directory) instead of the peers file"
+            )
+        elif not name:
             raise ValueError(
                 f"`name` must be the name of a replica in the peers file, not {name!r}"
             )
@@ -154,12 +208,12 @@ class Replica(Node):
                 f"not {stop_snapshot_timeout!r}"
             )
         self._stop_snapshot_ms = math.ceil(1000 * stop_snapshot_timeout) or lib.NO_SNAPSHOT
-        self.name = name
+        self.name = name or ""
         self._logs = list(logs)
         if state is not None:
             first = Log(
                 state,
-                data_dir or f"{name}.log",
+                None if self._machine else data_dir or f"{name}.log",
                 log,
                 program=program,
                 version=version,
@@ -186,7 +240,9 @@ class Replica(Node):
         self._on_event = on_event
         self._on_log_event = on_log_event
         self._on_reload = on_reload
+        self._on_end = on_end
         self._handlers: dict[int, Handler] = {0: refuse if self._logs else lambda message: None}
+        self._has_opened = False  # afterwards a join may rename the machine
         self._inbox: Inbox | None = None
         self._stopper: Stopper | None = None
         super().__init__(peers, key, timeout, message_max)
@@ -260,14 +316,17 @@ class Replica(Node):
         inbox.on_event = inbox.listener("on_event", self._on_event)
         self._open(
             can_reload=not self._on_reload,
-            name=self.name,
+            name=None if self._machine and self._has_opened else self.name or None,
             listen=self._listen,
             data_dir=self._logs[0]._options["data_dir"] if self._logs else None,
             stop_snapshot_ms=self._stop_snapshot_ms,
             log_level=lib.LEVEL_DEBUG if wants_debug else lib.LEVEL_INFO,
             has_events=bool(self._on_event),
             reload=self._reload if self._on_reload else None,
+            **self._machine,
         )
+        self.name, self._has_opened = handle.node.name(), True
+        report_end = inbox.listener("on_end", self._on_end)
 
         report_log_event = inbox.listener("on_log_event", self._on_log_event)
         for log in self._logs:
@@ -284,6 +343,8 @@ class Replica(Node):
             self._calls.start_collector()
             handle.why_closed = ""
             inbox.start()
+            if self._on_end:
+                handle.spawn(lambda: await_end(handle, report_end))
 
     def stop(self, grace: float = 1.0) -> None:
         """Shut the replica down cleanly.
@@ -355,6 +416,29 @@ class Replica(Node):
         except BaseException as error:
             text = str(error).partition("\n")[0].encode(errors="replace")
             return lib.ECONFIG, text[:REASON_BYTES_MAX].decode(errors="ignore")
+
+    # ---- a managed cluster ----
+
+    @property
+    def cluster(self) -> Cluster:
+        """The Cluster that the replica was created with. Raises Error if it has a peers file."""
+        if not isinstance(self._source, Cluster):
+            raise Error(
+                f"the replica {self.name} uses a peers file, so it belongs to no managed cluster",
+                lib.ECONFIG,
+            )
+        return self._source
+
+    def cluster_state(self) -> str:
+        """Return "joining", "member" or "fenced", or "unmanaged" if the replica has a peers file.
+
+        It does not block. Raises the Error that `on_end` gets, if there is one, and raises Error if
+        the replica is not running."""
+        with locked():
+            self._handle.check()
+            status, text, state = self._handle.node.check_cluster()
+        check(status, text)
+        return state
 
     # ---- the logs of this replica ----
 

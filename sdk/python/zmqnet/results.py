@@ -16,6 +16,7 @@ Body = typing.Union[str, bytes, bytearray, memoryview]
 Path = typing.Union[str, "os.PathLike[str]"]
 
 CODE_MAX = lib.CODE_MAYBE_DONE - 1  # of those that are free for programs
+TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
 
 
 class Delivery(typing.NamedTuple):
@@ -146,6 +147,11 @@ class Unchanged(Error):
     """A read with `known_hash` reached its timeout without the answer changing."""
 
 
+class HasData(Error):
+    """A machine did not join a cluster, because the application has written data on it. Nothing was
+    changed. To join anyway, pass set_aside=True."""
+
+
 class Refused(Error):
     """The program rejected a call.
 
@@ -180,6 +186,7 @@ ERRORS = {
     lib.ENOLEADER: NoLeader,
     lib.EREPLY: ReplyLost,
     lib.EUNCHANGED: Unchanged,
+    lib.EHASDATA: HasData,
 }
 TURNED_DOWN = (lib.EFULL, lib.ECLOSED, lib.ENOMEM, lib.EDEADLK, lib.ENEVERSENT, lib.EUNKNOWN)
 
@@ -196,6 +203,15 @@ def to_bytes(value: object, what: str) -> bytes:
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
     raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
+
+
+def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S, name: str = "timeout") -> int:
+    """None is 0, the library's default."""
+    if seconds is None:
+        return 0
+    if not isinstance(seconds, (int, float)) or not 0 < seconds <= max_s:
+        raise ValueError(f"`{name}` must be above 0 and at most {max_s} seconds, not {seconds!r}")
+    return int(1000 * seconds) or 1
 
 
 def check_flags(**flags: object) -> None:

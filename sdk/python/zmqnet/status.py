@@ -341,6 +341,9 @@ class Status:
     logs: dict[str, LogStatus]  # by name, which is "" for a log without one
     steps: list[Step]  # filled in only by trace(), newest first
     steps_age_us: int  # the replica remembers every step that is younger than this
+    # What a machine of a managed cluster reports about its membership: a Problem.code, or ""
+    cluster_problem_code: str
+    cluster_problem: str  # the details of that problem
 
 
 @dataclasses.dataclass

@@ -20,7 +20,7 @@ from .results import Error, Refused, Result, Unchanged, cause_text
 HOLD_SECONDS = 30.0  # the timeout of each blocking query
 RETRY_SECONDS = 0.5
 
-OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL, lib.ECONFLICT)
+OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL, lib.ECONFLICT, lib.ECLUSTER)
 IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
 WRONG_KEYS = {cause_text(cause) for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1)}
 

@@ -24,7 +24,7 @@ import time
 import typing
 
 from .. import _native as lib
-from ..results import Error, check
+from ..results import Error
 from .methods import Code
 from .values import Json
 
@@ -40,7 +40,7 @@ REPLICA = 0
 READY = 1  # it serves, and replica.json is its own
 OPEN = 2  # shared by all who have the directory open
 DEDICATED = 3  # shared
-SET_UP = 4  # for a moment, while claim.json or peers.json is written
+SET_UP = 4  # for a moment, while claim.json is written
 CODES = 1 << 32  # plus the beginning of a hash: shared by the processes with that code
 PARENTS = 1 << 49  # plus a pid and its namespace: shared by the eligible children of that process
 
@@ -95,7 +95,7 @@ class Election:
     workers.lock   the locks
     claim.json     rule 2: the latest code, and the replica and services that it has opened
     replica.json   the code of the replica when it was last ready, and copies of the stored schemas
-    peers.json     without a peers file of the program: that of the one replica, beside keys/"""
+    machine.json   the name under which the replica was last started"""
 
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
         self.directory = directory
@@ -147,9 +147,8 @@ class Election:
                 remedy = "Give each replica its own `data_dir`, or stop the other program"
                 remedy = SEVERAL if claim["replica"] == replica else remedy
                 raise Error(
-                    f"{self.directory} is in use for the replica {claim['replica']} of "
-                    f"{', '.join(claim.get('services', ()))}, so it cannot serve the replica "
-                    f"{replica} of {', '.join(services)}. {remedy}",
+                    f"{self.directory} is in use for {title_of(claim)}, so it cannot serve "
+                    f"{title_of(self._claim)}. {remedy}",
                     lib.ECONFIG,
                 )
             self._show_presence()
@@ -212,6 +211,12 @@ class Election:
         self._has_won = self._locks.take(REPLICA)
         return self._has_won
 
+    def publish_name(self, name: str) -> None:
+        self._write("machine.json", name)
+
+    def published_name(self) -> str:
+        return str(self._read("machine.json") or "")
+
     def announce(self, schemas: dict[str, Json]) -> None:
         """The replica in this process is ready, and executes the services in `schemas`."""
         if schemas != self._announced:
@@ -247,13 +252,6 @@ class Election:
             return None
         return record.get("schemas", {}).get(service)
 
-    # ---- a replica without a peers file ----
-
-    def make_peers(self, needs_port: bool) -> None:
-        """Unless they exist. `needs_port`: the replica is about to listen."""
-        with self._locks.holding(SET_UP):
-            check(*lib.make_solo_peers(os.fsencode(self.directory), needs_port))
-
     # ---- files ----
 
     def _read(self, name: str) -> Json:
@@ -267,6 +265,12 @@ class Election:
         draft = self.directory / f"{name}.new"
         draft.write_text(json.dumps(value))
         draft.replace(self.directory / name)
+
+
+def title_of(claim: Json) -> str:
+    """A machine of a managed cluster may have been opened without a name."""
+    name = f" {claim['replica']}" if claim["replica"] else ""
+    return f"the replica{name} of {', '.join(claim.get('services', ()))}"
 
 
 def services_in(directory: pathlib.Path) -> list[str]:

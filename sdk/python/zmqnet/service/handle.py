@@ -18,11 +18,13 @@ from .._calls import Call as Try
 from .._calls import schedule
 from .._explain import Facts, explain
 from .._threads import Thread
+from ..cluster import AsyncCluster, Cluster
 from ..health import Health
-from ..node import Client, to_ms
-from ..results import Error, Refused, ReplyLost, Result, Unknown
+from ..node import Client
+from ..results import Error, Refused, ReplyLost, Result, Unknown, to_ms
 from ..watch import Watch
 from . import process
+from .cluster import ServiceCluster
 from .definition import Definition, Signature
 from .executor import ABORTED, FAILED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
@@ -260,6 +262,12 @@ class Service(Handle[S]):
         """Lists, retries and discards stored work, and resets the clock."""
         return self._operator()
 
+    @property
+    def cluster(self) -> Cluster:
+        """Invites, joins and removes machines, grants access, and recovers. Any worker may use it.
+        Raises Error if the service was opened with a peers file."""
+        return ServiceCluster(self._host)
+
     def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a command or a query, and return its result.
 
@@ -394,6 +402,11 @@ class AsyncService(Handle[S]):
     def operator(self) -> AsyncOperator:
         """The asyncio version of Service.operator."""
         return AsyncOperator(self._operator())
+
+    @property
+    def cluster(self) -> AsyncCluster:
+        """The asyncio version of Service.cluster."""
+        return ServiceCluster(self._host).aio
 
     async def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """The asyncio version of Service.call(). A command may still run after a cancellation."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import dataclasses
 import hashlib
 import os
 import pathlib
@@ -42,7 +43,9 @@ FORKED_SECONDS = 0.5  # a child that exits or calls exec() sooner is not a worke
 FIRST_REPORT_SECONDS = 2.0  # of what open() waits for
 REPORT_SECONDS = 5.0
 HEALTH_SECONDS = 1.0  # between two health reports during that wait
-START_SECONDS = 2.0  # for which health() waits until this process has started its replica
+START_SECONDS = (
+    2.0  # for which health() and `cluster` wait until this process has started its replica
+)
 REMEDIES_MAX = 3  # in one log line
 
 hosts: set[Host] = set()  # the open ones
@@ -98,18 +101,16 @@ class Host:
         settings = self.settings
         # The removal of an unlisted member may need its vote. Only the log knows its members.
         may_be_member = settings.is_candidate and services_in(settings.directory)
-        if not (settings.is_solo or settings.asks_for_peers or may_be_member):
+        if not (settings.is_managed or settings.asks_for_peers or may_be_member):
             self._check_listed()  # before anything is created
         if settings.is_candidate:
             process.check_uwsgi_threads()
             self._check_neighbours()
-        if settings.is_solo or settings.is_candidate:
+        if settings.is_managed or settings.is_candidate:
             check(*lib.check_directory(os.fsencode(settings.directory), self._programs))
+        if settings.is_candidate:
             self._election = Election(settings.directory, self._code(), settings.is_dedicated)
-        if self._election and settings.is_candidate:
             self._check_fit(self._election)
-        if self._election and settings.is_solo:
-            self._election.make_peers(needs_port=False)
         self._peers_stamp = stamp_of(settings.peers)
         for service in self.services:
             service.client = settings.connect(service.program)
@@ -138,8 +139,9 @@ class Host:
                 other.settings.name,
             )
             if is_same_replica and set(self._programs).isdisjoint(other._programs):
-                text = f"this process has already opened {other.name} as the replica {place[1]}"
-                raise Error(f"{text} of {place[0]}. {SEVERAL}", lib.ECONFIG)
+                replica = f"the replica {place[1]}" if place[1] else "the replica"
+                text = f"this process has already opened {other.name} as {replica} of {place[0]}"
+                raise Error(f"{text}. {SEVERAL}", lib.ECONFIG)
 
     def _check_fit(self, election: Election) -> None:
         """Refuses a class before it takes the replica away from a running release. The replica
@@ -169,17 +171,20 @@ class Host:
             service.client.close()
         hosts.discard(self)
 
-    def health(self, service: Hosted | None, timeout: float | None) -> Health:
-        """Of one service, or of all. The replica is asked if it runs here, because only the replica
-        can report on itself after it was removed from the peers file."""
+    def await_start(self, timeout: float | None) -> None:
+        """Right after open(wait=False), this process may be about to start the replica."""
         self.notice_fork()
-        # Right after open(wait=False), a report would call for a person to start the replica.
         until = time.monotonic() + (timeout or START_SECONDS)
         while self._election and not self._has_competed and time.monotonic() < until:
             with contextlib.suppress(queue.Empty):
                 Mailbox().get(OPENING_POLL_SECONDS)
         if self.failure:
             raise self.failure
+
+    def health(self, service: Hosted | None, timeout: float | None) -> Health:
+        """Of one service, or of all. The replica is asked if it runs here, because only the replica
+        can report on itself after it was removed from the peers file."""
+        self.await_start(timeout)  # otherwise the report would ask a person to start the replica
         log = service.program if service else None
         if running := self.running:
             with contextlib.suppress(Error):  # it is just stopping
@@ -193,7 +198,10 @@ class Host:
         health = self._health
         if not health or health.verdict == "unavailable":
             return False
-        wanted = ("migration_failed", self.settings.name)
+        name, election = self.settings.name, self._election
+        if election and self.settings.is_managed:
+            name = election.published_name()
+        wanted = ("migration_failed", name)
         return any((problem.code, problem.machine) == wanted for problem in health.problems)
 
     def not_ready(self) -> NoLeader:
@@ -268,7 +276,7 @@ class Host:
     def _turn(self) -> None:
         if process.is_unborn():
             return
-        if self._election and (not self.settings.is_candidate or process.is_in_pool()):
+        if self._election and process.is_in_pool():
             self._leave()
         self._follow_peers()
         if self._election:
@@ -291,9 +299,11 @@ class Host:
             self._report_at = time.monotonic() + REPORT_SECONDS
 
     def _follow_peers(self) -> None:
-        """`zmqnet reload` reaches only replicas."""
+        """`zmqnet reload` reaches only replicas. A client of a managed cluster needs no help."""
+        if self.settings.is_managed or self.settings.asks_for_peers:
+            return
         stamp = stamp_of(self.settings.peers)
-        if stamp != self._peers_stamp and not self.settings.asks_for_peers:
+        if stamp != self._peers_stamp:
             self._peers_stamp = stamp
             with contextlib.suppress(Error):  # half written; the replica reports a wrong one
                 for service in self.services:
@@ -312,6 +322,8 @@ class Host:
                 explain(error, Facts("query", target=" or ".join(self._programs), is_service=True))
                 detail = "" if is_outage(error) else f": {error}"
                 self.waits_for = f"this process is only a client of {settings.peers}{detail}"
+                problems = self._health.problems if self._health and settings.is_managed else []
+                self.is_ready = any(problem.code == "fenced" for problem in problems)  # as in _tend
 
     def _siblings(self) -> list[Host]:
         """The handles of this process that compete for the same replica."""
@@ -337,10 +349,7 @@ class Host:
             self._resign()
         elif not self.running and is_eligible and time.monotonic() > self._retry_at:
             if election.win():
-                if self.settings.is_solo:
-                    election.make_peers(needs_port=True)
-                    self._follow_peers()
-                self.running = self._start()
+                self._start(election)
         self._has_competed = True
 
         if self.running:
@@ -354,22 +363,48 @@ class Host:
             if not self.settings.is_dedicated and not is_about_to_win:
                 self.is_ready = election.is_other_ready(not is_eligible)
 
-    def _start(self) -> RunningReplica:
+    def _start(self, election: Election) -> None:
+        settings = self.settings
+        if settings.is_managed and self.is_ready:  # a join may have renamed the machine meanwhile
+            settings = dataclasses.replace(settings, name="")
         try:
-            return RunningReplica(self.services, self.settings, self._context)
+            self.running = RunningReplica(self.services, settings, self._context)
         except Error as error:
-            if error.status == lib.ENOPEER:
+            if error.status == lib.ENOPEER and not settings.is_managed:
                 self._check_listed()
-            if self.settings.is_solo and error.status == lib.ECONFIG:
-                error.args = (f"{error}. Without `name` or ZMQNET_NAME, a replica is called solo",)
+            if error.status == lib.EINVAL:
+                self._forget_token()
             raise
+        if settings.is_managed:
+            election.publish_name(self.running.replica.name)
+
+    def _forget_token(self) -> None:
+        """After a failed join. A worker that takes the replica over may have a token that its
+        predecessor did not have. The service must keep running even if that token is bad."""
+        self.settings.options.pop("join", None)
+
+    def _reopen(self, running: RunningReplica, election: Election) -> None:
+        """A join or a recovery has replaced the data. This process remains elected meanwhile."""
+        election.withdraw()
+        self.running = None
+        running.stop()
+        self._start(election)
 
     def _tend(self, running: RunningReplica, election: Election) -> None:
-        running.tend()
+        try:
+            running.tend()
+        except Error as error:
+            if error.status != lib.EREOPEN:
+                if running.state in ("", "joining"):
+                    self._forget_token()
+                raise
+            self._reopen(running, election)
+            return
         if not self.is_ready and (why := running.why_unfit()) and election.has_other_code():
             raise Error(why, lib.ECONFIG)
         self.waits_for = running.waits_for
-        if running.is_ready:
+        # A fenced machine never becomes ready, but its program must be able to call join().
+        if running.is_ready or running.state == "fenced":
             election.announce(running.schemas())
             self.is_ready = True
         if self.is_ready and self._startup.has_ended():

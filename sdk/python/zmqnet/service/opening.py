@@ -12,9 +12,9 @@ import typing
 
 from .. import _native as lib
 from .._answers import logger
+from ..cluster import check_token
 from ..log import BackupSchedule, check_backups
-from ..node import to_ms
-from ..results import Error, Path, check, check_flags
+from ..results import Error, Path, check, check_flags, to_ms
 from . import process
 from .definition import Definition
 from .handle import AsyncService, Service
@@ -27,6 +27,7 @@ Options = dict[str, typing.Any]
 TIMEOUT_SECONDS = 10.0
 RUN_TIMEOUT_SECONDS = 10.0
 NAME_MAX = 64
+OF_CLUSTER = ("join", "set_aside", "advertise")
 NO_NAME = (
     "%s is starting as a new service in %s, and ignores ./peers.json. To run one of the replicas "
     "in that file, set `name` or ZMQNET_NAME. To be their client, pass replica=False"
@@ -62,6 +63,9 @@ def open(
     run_timeout: float | None = None,
     program: str | None = None,
     listen: str | None = None,
+    join: str | None = None,
+    set_aside: bool = False,
+    advertise: str | None = None,
     http: str | None = None,
     http_token: Path | None = None,
     replace: bool | None = None,
@@ -80,11 +84,12 @@ def open(
     exit of the program. With `async with` or `await`, the result is an AsyncService.
 
     service            A dataclass whose methods are marked with @command and @query.
-    peers              The peers file. If `name` is set, the default is ./peers.json. If neither is
-                       set, the service runs as a single replica, with a loopback port and its own
-                       keys.
-    name               This replica's name in the peers file. With `peers` but no `name`, this
-                       process is only a client.
+    peers              The peers file, or a file from Cluster.grant(). If `name` is set, the default
+                       is ./peers.json, provided that it exists. Without a peers file, this is a
+                       machine of a managed cluster. See Service.cluster.
+    name               This replica's name. With `peers` but no `name`, this process is only a
+                       client. In a managed cluster, the default is the stored name, or else the
+                       host name.
     data_dir           The data directory, which no other replica may use. For a service named Shop,
                        the default is ./shop.data.
     key_file           The key file. The default is keys/NAME.key in the directory of the peers
@@ -102,6 +107,12 @@ def open(
                        the maximum is 300.
     program            The name of the service and of its log. The default is the name of the class.
                        If you rename the class, pass its old name here.
+    listen             Where to listen, as "ADDRESS[:PORT]". The sole machine of a managed cluster
+                       needs it to invite other machines.
+    join               A token from Cluster.invite(), with which this machine joins that cluster. It
+                       is ignored once the machine has joined. Without a token, a new machine
+                       creates a cluster of one.
+    set_aside          If True, the machine joins even if it has data. See Cluster.join().
     backups            A BackupSchedule, for regular backups. By default there are none.
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
     paused             If True, this replica runs no timers and no tasks. Set it at every replica,
@@ -111,13 +122,15 @@ def open(
     See Replica for the other options. An option that is None is taken from its environment
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
     ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY,
-    ZMQNET_BACKUPS or ZMQNET_PAUSED.
+    ZMQNET_BACKUPS, ZMQNET_PAUSED, ZMQNET_JOIN or ZMQNET_ADVERTISE. ZMQNET_SET_ASIDE=1 sets
+    `set_aside`.
 
     open() blocks until the service is ready, and reports what it is waiting for to the logger
     "zmqnet". Inside a running event loop it returns immediately, and `with`, `async with`, `await`
     or the first call waits instead. A SIGINT or SIGTERM that the program handles ends the wait
     early, so that a server can shut down. The process may be killed at any time without harm to the
-    data.
+    data. On a machine that its cluster has fenced, open() returns although all calls fail, so that
+    the program can show Service.health(), and can join again.
 
     Commands and queries see the context variables as they were when open() was called, including
     the `decimal` context.
@@ -126,7 +139,7 @@ def open(
     if `ready_timeout` expires. It also raises Error if the class does not fit the stored data, or
     if its migration fails, unless other replicas need this one's vote. Such a replica keeps
     voting, and open() keeps waiting. A worker always raises that Error if a worker with other code
-    can take the replica back."""
+    can take the replica back. If `join` fails, open() raises the errors of Cluster.join()."""
     options = dict(locals())
     return open_all(options.pop("service"), **options)[service]
 
@@ -155,6 +168,8 @@ def open_all(*services: type, **options: typing.Any) -> Services:
     check_flags(
         replica=options["replica"], wait=options["wait"], upgrade_backup=options["upgrade_backup"]
     )
+    check_flags(set_aside=options["set_aside"])
+    check_token("join", options["join"] or "")
     limit = options["ready_timeout"]
     if limit is not None and not (isinstance(limit, (int, float)) and limit >= 0):
         raise ValueError(f"`ready_timeout` must be a number of seconds or None, not {limit!r}")
@@ -167,7 +182,7 @@ def open_all(*services: type, **options: typing.Any) -> Services:
 
     hosted = [hosted_of(definition, services, options) for definition in definitions]
     settings = settings_of([service.program for service in hosted], options)
-    if is_dedicated and not settings.name:
+    if is_dedicated and not settings.is_candidate:
         raise Error(
             f"the replica's name is missing. Select a replica of {settings.peers} with -n NAME",
             lib.ECONFIG,
@@ -258,7 +273,8 @@ class Unopened:
 
     using = while_leading = close = _ignore
     call = watch = health = __enter__ = __exit__ = __aenter__ = __aexit__ = __await__ = _refuse
-    aio, client, operator = property(_ignore), property(_refuse), property(_refuse)
+    aio = property(_ignore)
+    client = cluster = operator = property(_refuse)
 
 
 # ---- settings ----
@@ -325,7 +341,7 @@ def settings_of(programs: list[str], options: Options) -> Settings:
                 f"two services are both named {program}. Give one of them another name, as in "
                 "program={Jobs: 'OtherJobs'}"
             )
-    given = {name: options[name] for name in ("name", "listen", "http")}
+    given = {name: options[name] for name in ("name", "listen", "http", *OF_CLUSTER)}
     for name in "peers", "data_dir", "key_file", "http_token":
         given[name] = os.fsencode(options[name]) if options[name] else None
     status, text, found = lib.find_settings(programs, not options["replica"], **given)
@@ -333,13 +349,15 @@ def settings_of(programs: list[str], options: Options) -> Settings:
     if found["ignores_peers"]:
         logger.warning(NO_NAME, ", ".join(programs), found["directory"])
     of_replica = {name: found[name] for name in ("listen", "http", "http_token")}
+    if found["is_managed"]:
+        of_replica |= {name: found[name] for name in OF_CLUSTER} | {"create": True}
     return Settings(
         peers=pathlib.Path(found["peers"]),
         name=found["name"],
         key_file=pathlib.Path(found["key_file"]) if found["key_file"] else None,
         directory=pathlib.Path(found["directory"]),
-        is_solo=found["is_solo"],
-        is_candidate=options["replica"] and bool(found["name"]),
+        is_managed=found["is_managed"],
+        is_candidate=options["replica"] and bool(found["name"] or found["is_managed"]),
         is_dedicated=False,
         options=of_replica | {"stop_snapshot_timeout": options["stop_snapshot_timeout"]},
         uses_socket=found["uses_socket"],

@@ -17,6 +17,7 @@ from .. import _native as lib
 from .._answers import logger
 from .._handle import Handle
 from .._threads import Mailbox, locked
+from ..cluster import Cluster
 from ..log import BackupSchedule, Log
 from ..node import Client
 from ..replica import Replica
@@ -38,6 +39,7 @@ REVIEW_SECONDS = 1.0  # during an import
 RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the local replica
 RESTART_POLL_SECONDS = 0.05
 STARTING = "the service is starting"
+JOINING = "this machine is joining its cluster"
 UNFIT = ("failed", "refused", "outdated")  # the standings that waiting may not change
 
 
@@ -45,14 +47,15 @@ UNFIT = ("failed", "refused", "outdated")  # the standings that waiting may not 
 class Settings:
     """The arguments of open(), with absolute paths."""
 
-    peers: pathlib.Path
-    name: str  # of the replica, or ""
+    peers: pathlib.Path  # in a managed cluster, the directory, which is used only in messages
+    name: str  # of the replica, or "". A machine of a managed cluster need not be given its name
     key_file: pathlib.Path | None
     directory: pathlib.Path
-    is_solo: bool  # the peers file is ours, in the directory
+    is_managed: bool  # there is no peers file
     is_candidate: bool  # for running the replica
     is_dedicated: bool  # and this process does nothing else
-    options: dict[str, typing.Any]  # further options of the Replica
+    # Further options of the Replica, which may include a token.
+    options: dict[str, typing.Any] = dataclasses.field(repr=False)
     uses_socket: bool  # calls reach the replica `name` through the socket in the directory
     # All calls go through that socket, and the replica there supplies the peers file. `peers` is
     # then the directory, and is used only in messages.
@@ -61,6 +64,8 @@ class Settings:
 
     def connect(self, log: str | None = None) -> Client:
         """With `asks_for_peers`, raises NeverSent if the replica does not start in time."""
+        if self.is_managed and not self.asks_for_peers:
+            return Client(Cluster(self.directory), log=log)
         if not self.asks_for_peers:
             directory, name = (self.directory, self.name) if self.uses_socket else (None, None)
             return Client(
@@ -195,6 +200,7 @@ class RunningReplica:
         self._context = context
         self.is_ready = False  # it has been, and then stays so
         self.waits_for = ""  # what the rollout waits for
+        self.state = ""  # Replica.cluster_state(), at the last tend()
         self.services: dict[str, RunningService] = {}
         names = [one.program for one in hosted]
         attached: list[lib.Driver] = []
@@ -204,8 +210,9 @@ class RunningReplica:
                 service.log.attached = attached
                 self.services[one.program] = service
             logs = [service.log for service in self.services.values()]
+            peers = Cluster(settings.directory) if settings.is_managed else settings.peers
             self.replica = Replica(
-                settings.peers, settings.name, key=settings.key_file, logs=logs, **settings.options
+                peers, settings.name, key=settings.key_file, logs=logs, **settings.options
             )
             for service in self.services.values():
                 service.replica = self.replica
@@ -245,10 +252,15 @@ class RunningReplica:
         return {n: s.schema for n, s in services if s.schema and s.report.standing == "executing"}
 
     def tend(self) -> None:
-        """Raises Error if the replica cannot continue."""
+        """Raises Error if the replica cannot continue, or must be opened again (EREOPEN)."""
+        self.state = self.replica.cluster_state()
+        if self.state == "fenced":
+            return
         for service in self.services.values():
             service.tend()
-        if not self.is_ready:
+        if self.state == "joining":
+            self.waits_for = JOINING
+        elif not self.is_ready:
             self._check_readiness()
 
     def why_unfit(self) -> str:

@@ -128,7 +128,7 @@ def routes_to(settings: Settings, name: str) -> list[list[str]]:
     key = [f"--key={settings.key_file}"] if settings.key_file else []
     local = [f"--data={settings.directory}", f"--log-name={name}"]
     network = [f"--peers={settings.peers}", f"--log-name={name}", *key]
-    if settings.asks_for_peers or settings.is_solo:
+    if settings.asks_for_peers or settings.is_managed:
         return [local]
     return [local, network] if settings.uses_socket else [network]
 

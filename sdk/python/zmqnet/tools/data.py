@@ -64,7 +64,8 @@ def import_(arguments: argparse.Namespace) -> None:
     changes nothing in the service."""
     target = Target(arguments, needs_class=True)
     settings = target.settings
-    is_new = settings.is_solo and not services_in(settings.directory)
+    creates_cluster = settings.is_managed and not settings.options["join"]
+    is_new = creates_cluster and not services_in(settings.directory)
     if not is_new:
         target.query({"admin": "check_import"})
     store = load_file(arguments.file, target.cls)

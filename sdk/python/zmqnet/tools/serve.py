@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import signal
 import sys
 
@@ -39,12 +40,20 @@ def exit_once(_number: int, _frame: object) -> None:
     sys.exit()
 
 
+def print_ready(host: Host) -> None:
+    """The replica is absent while it is being opened again. A fenced machine may be unlisted."""
+    if running := host.running:
+        with contextlib.suppress(Error):
+            name, listed = running.replica.name, running.replica.peers.replicas
+            if running.state != "fenced" and name in listed:
+                print("ready", name, listed[name].endpoint, flush=True)
+
+
 def serve(arguments: argparse.Namespace) -> None:
     for number in SIGNALS:
         signal.signal(number, exit_once)
     host = start(arguments.service, options_of(arguments))
-    name = host.settings.name
-    print("ready", name, host.services[0].client.peers.replicas[name].endpoint, flush=True)
+    print_ready(host)
     try:
         while not host.failure:
             pause(POLL_SECONDS)

@@ -102,7 +102,7 @@ class Target:
         any peers file or key outranks the data directory."""
         if "peers" in self._typed or "key_file" in self._typed:
             return False
-        if "data_dir" in self._typed or self.settings.is_solo:
+        if "data_dir" in self._typed or self.settings.is_managed:
             return True
         has_variable = any(map(os.environ.get, ("ZMQNET_PEERS", "PEERS_PATH", "ZMQNET_KEY")))
         if has_variable or self.options["peers"] or self.options["key_file"]:
@@ -119,7 +119,7 @@ class Target:
     @functools.cached_property
     def client(self) -> Client:
         route = self.route
-        if (route.asks_for_peers or route.is_solo) and not route.directory.exists():
+        if (route.asks_for_peers or route.is_managed) and not route.directory.exists():
             raise Error(
                 f"there is no service in {route.directory}. Give the peers file of {self.name} "
                 "with -p, or the directory of a running replica with --data",

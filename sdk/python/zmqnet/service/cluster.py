@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: MIT
+"""`service.cluster`, whose join() and recover() also wait until the service runs again."""
+
+from __future__ import annotations
+
+import time
+import typing
+
+from .. import _native as lib
+from ..cluster import TIMEOUT_MAX_S, Cluster, Recovery
+from ..results import Error, Path, Unknown, to_ms
+from .host import Host
+
+WAIT_SECONDS_MIN = 0.1
+
+
+class ServiceCluster(Cluster):
+    """The worker that runs the replica opens it again by itself (Host._tend)."""
+
+    def __init__(self, host: Host) -> None:
+        if not host.settings.is_managed:
+            raise Error(
+                f"{host.name} was opened with {host.settings.peers}, and not as a machine of a "
+                "managed cluster. Use `cluster` in a process that opens the service on one of its "
+                "machines, without a peers file",
+                lib.ECONFIG,
+            )
+        super().__init__(host.settings.directory)
+        self._host = host
+
+    def join(
+        self,
+        token: str,
+        name: str | None = None,
+        *,
+        set_aside: bool = False,
+        timeout: float | None = None,
+    ) -> None:
+        since = time.monotonic()
+        super().join(token, name, set_aside=set_aside, timeout=timeout)
+        self._await_service(
+            "this machine has joined", since, timeout or lib.CLUSTER_TIMEOUT_MS / 1000
+        )
+
+    def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
+        since = time.monotonic()
+        recovery = super().recover(backup, timeout=timeout)
+        self._await_service(f"this machine has recovered ({recovery.text})", since, timeout)
+        return recovery
+
+    def _run(
+        self, function: typing.Callable[..., typing.Any], timeout: float | None, *arguments: object
+    ) -> typing.Any:
+        to_ms(timeout, TIMEOUT_MAX_S)  # a wrong one fails before the wait
+        self._host.await_start(timeout)
+        return super()._run(function, timeout, *arguments)
+
+    def _await_service(self, done: str, since: float, timeout: float | None) -> None:
+        """`done` says what has succeeded, so that nobody takes an error for its failure."""
+        while True:
+            left = timeout and max(since + timeout - time.monotonic(), WAIT_SECONDS_MIN)
+            try:
+                return self.wait(timeout=left)
+            except Unknown as error:
+                if timeout or self._host.is_closed:
+                    error.args = (f"{done}, but it does not serve yet: {error}",)
+                    raise
