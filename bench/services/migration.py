@@ -52,7 +52,8 @@ with zmqnet.open(Shop, timeout=300, records_bytes_max=1 << 40, stop_snapshot_tim
     result["peak"] = int(re.search(r"VmHWM:\\s*(\\d+)", status)[1]) << 10
 
     def size():
-        return shop.client.status("solo").logs["Shop"].records_bytes
+        [name] = shop.client.peers.replicas
+        return shop.client.status(name).logs["Shop"].records_bytes
 
     rows = 0
     while rows < options["rows"] or size() < options["mib"] << 20:

@@ -44,13 +44,13 @@ for wrong in {"every": 1.5}, {"every": 0}, {"every": "1h"}, {"keep": 0}, {"keep"
         zmqnet.BackupSchedule("backups", **wrong)
 
 backups = zmqnet.BackupSchedule("backups", every=1, keep=5) if sys.argv[1] == "option" else None
-with zmqnet.open(Notes, backups=backups, paused=True, timeout=60) as notes:
+with zmqnet.open(Notes, name="alpha", backups=backups, paused=True, timeout=60) as notes:
     notes.call(Notes.put, "a", "kept")
-    index = notes.client.status("solo").logs["Notes"].applied_index
-    while notes.client.status("solo").logs["Notes"].backup_index < index:
+    index = notes.client.status("alpha").logs["Notes"].applied_index
+    while notes.client.status("alpha").logs["Notes"].backup_index < index:
         threading.Event().wait(0.01)
 
-newest = max(pathlib.Path("backups").glob("Notes-solo-*"))
+newest = max(pathlib.Path("backups").glob("Notes-alpha-*"))
 before = newest.read_bytes()
 backup = zmqnet.open_backup(Notes, newest)
 assert backup.call(Notes.get, "a") == "kept"

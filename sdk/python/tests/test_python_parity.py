@@ -39,6 +39,19 @@ COUNTERPARTS = {
     "Client(message_max)": "options.message_max",
     "Client.close": "close",
     "Client.trace_async": "trace_async",
+    "Client(peers)": "cluster_connect",
+    "Cluster": "cluster_options.dir",
+    **{
+        f"Cluster.{name}": f"cluster_{name}"
+        for name in "invite join wait remove meet rotate grant revoke recover".split()
+    },
+    "Replica(peers)": "cluster_open",
+    "Replica.cluster_state": "cluster_check",
+    **{
+        f"Replica({name})": f"cluster_options.{name}"
+        for name in "create join set_aside advertise on_end".split()
+    },
+    **{f"open({name})": f"service_options.{name}" for name in ("join", "set_aside", "advertise")},
     "Node.peers": "node_peers",
     "Node.name": "node_name",
     "Node.update_peers": "peers_update",
@@ -176,6 +189,7 @@ RECORDS = {
     "shard": ("Shard", "raft= has_left="),  # its name leads to the log; `drop` is told
     "raft_event": ("LogEvent", ""),
     "result": ("Result", ""),
+    "recovery": ("Recovery", ""),
     "timing": ("Timing", ""),
     "raft_timings": ("Timings", ""),
 }

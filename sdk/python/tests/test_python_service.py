@@ -386,7 +386,8 @@ def test_a_closed_or_abandoned_watch_is_cancelled_at_the_replica():
         + V1
         + """
 async def held(shop, n):
-    while (await shop.client.status_async("solo")).logs["Shop"].held_queries != n:
+    [name] = shop.client.peers.replicas
+    while (await shop.client.status_async(name)).logs["Shop"].held_queries != n:
         await asyncio.sleep(0.01)
 
 async def follow(watch):
@@ -582,9 +583,7 @@ def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
 
         def run(source, line):
             program = Program(mesh, source)
-            answer, status = program(line), zmqnet(
-                "-p", mesh.dir / "shop.data/peers.json", "status"
-            )
+            answer, status = program(line), zmqnet("--data", mesh.dir / "shop.data", "status")
             program.proc.kill()
             return answer, status.code, "migration" in status.out
 

@@ -206,7 +206,9 @@ def test_a_migration_adds_less_memory_than_four_times_the_records():
     with Mesh(run=0) as mesh:
         old = Program(mesh, release(row))
         assert old("[shop.call(Shop.add, Row('12'), 2000) for _ in range(100)][-1]") == "200000"
-        size = int(old("shop.client.status('solo').logs['Shop'].records_bytes"))
+        size = int(
+            old("shop.client.status(*shop.client.peers.replicas).logs['Shop'].records_bytes")
+        )
         old.end()
         old = Program(mesh, release(row))
         assert old("shop.call(Shop.count)") == "200000"

@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
 import sys
@@ -232,13 +233,6 @@ class Project(contextlib.ExitStack):
             return leaders and is_wanted(leaders[-1][0]) and leaders[-1][0]
 
         return wait_until(found, 30, "the leader's job runs in the right process")
-
-    def replica_port(self):
-        return int(
-            json.loads((self.dir / "shop.data/peers.json").read_text())["replicas"][0][
-                "address"
-            ].split(":")[1]
-        )
 
 
 def kill_group(leader):
@@ -650,11 +644,11 @@ def test_the_children_of_a_pool_never_get_the_replica(project, method):
 
     def is_served():
         with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", project.replica_port())) == 0
+            return probe.connect_ex(("127.0.0.1", project.port)) == 0
 
     with project:
         project.write("pools.py", POOLS)
-        parent = project.python("pools.py", method)
+        parent = project.python("pools.py", method, ZMQNET_LISTEN=f"127.0.0.1:{project.port}")
         wait_until(parent.out.all, 30, "the parent has opened")
         if method == "spawn":
             project.edit(2)  # what its children import is newer, and must not displace it
@@ -678,10 +672,9 @@ def test_the_children_of_a_pool_never_get_the_replica(project, method):
 def test_serve_runs_the_replica_beside_workers(project):
     with project:
         worker, client = project.console(), project.console(replica=False)
-        serve = project.serve("shop:Shop")
-        assert wait_until(serve.out.all, 30, "the ready line") == [
-            f"ready solo tcp://127.0.0.1:{project.replica_port()}"
-        ]
+        serve = project.serve("shop:Shop", "--listen", f"127.0.0.1:{project.port}")
+        [line] = wait_until(serve.out.all, 30, "the ready line")
+        assert re.fullmatch(rf"ready \S+ tcp://127.0.0.1:{project.port}", line)
         assert worker.call("where") == client.call("where") == [serve.pid, 1]
         client.call("order", "a")
 

@@ -127,6 +127,10 @@ class Driver:
         """Calls that method of `service.operator`."""
         return self.ask("operator", name=name, options=options)
 
+    def cluster(self, method, *args, **options):
+        """Calls that method of `service.cluster`, with the arguments that it has in Python."""
+        return self.ask("cluster", name=method, args=args, options=options)
+
     def close(self):
         self.ask("close")
 

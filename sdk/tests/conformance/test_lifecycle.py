@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """How a service starts, stops, moves between workers, and grows."""
 
-import json
 import signal
 import socket
 import stat
@@ -48,13 +47,6 @@ def said(driver, pattern):
     wait_until(lambda: driver.proc.err.matching(pattern), 60, pattern)
 
 
-def solo_port(mesh):
-    [replica] = json.loads((mesh.dir / "shop.data/peers.json").read_text())["replicas"]
-    host, _, port = replica["address"].partition(":")
-    assert host == "127.0.0.1" and replica["key"]
-    return int(port)
-
-
 def assert_healthy(mesh):
     done = mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70)
     assert done.code == 0, done
@@ -68,7 +60,7 @@ def test_a_service_starts_without_setup_and_keeps_its_data(mesh, start):
     mesh.path.unlink()
     shop = start().ready()
     assert shop.ask("is_replica") and shop.command(add("tea")) == 1
-    assert stat.S_IMODE((mesh.dir / "shop.data").stat().st_mode) == 0o700 and solo_port(mesh)
+    assert stat.S_IMODE((mesh.dir / "shop.data").stat().st_mode) == 0o700
     shop.close()
     assert not shop.ask("is_replica")
     assert shop.start(SHOP).ready().command(add("rum")) == 2
@@ -140,19 +132,19 @@ def test_a_refused_start_leaves_nothing_running(mesh, start):
 
 def test_a_directory_serves_one_replica(start):
     shop = start().ready()
-    refused(start(name="alpha"), "in use for the replica solo of Shop.* Give each replica its own")
+    refused(start(name="alpha"), "in use for the replica of Shop.* Give each replica its own")
     assert shop.command(add("tea")) == 1
 
 
 def test_a_port_that_is_taken_after_a_restart_is_replaced(mesh, start):
-    first = start().ready()
+    port = mesh.port["alpha"]
+    first = start(listen=f"127.0.0.1:{port}").ready()
     client = start(replica=False).ready()
     assert client.command(add("tea")) == 1
-    port = solo_port(mesh)
     first.close()
     with socket.create_server(("127.0.0.1", port)):
-        start().ready()
-        assert solo_port(mesh) != port and client.command(add("rum")) == 2
+        start(listen="127.0.0.1").ready()
+        assert client.command(add("rum")) == 2
 
 
 def test_a_renamed_service_keeps_its_data_and_a_namesake_is_refused(mesh, start):
@@ -174,7 +166,7 @@ def test_a_process_may_be_ended_during_its_start_or_afterwards(mesh, start, numb
         driver.proc.signal(number)
         assert driver.proc.wait(30) == -number
 
-    for path in "workers.lock", "peers.json", "log/raft-Shop":
+    for path in "workers.lock", "log", "log/raft-Shop":
         starting = start()
         wait_until((mesh.dir / "shop.data" / path).exists, 60, path)
         end(starting)
@@ -331,9 +323,9 @@ def test_a_replica_keeps_running_while_its_peers_file_cannot_be_read(mesh, start
 def test_a_service_keeps_its_data_when_it_grows_to_three_replicas(mesh, language, start):
     mesh.make_keys()
     for service in SHOP, NEW_SHOP:
-        solo = start(service).ready()
-        assert solo.command(add("tea"), key="k") == 1
-        solo.close()
+        alone = start(service).ready()
+        assert alone.command(add("tea"), key="k") == 1
+        alone.close()
     others = [start(NEW_SHOP, name=name, data_dir=name) for name in ("alpha", "charlie")]
     bravo = Driver(mesh, language, ZMQNET_NAME="bravo").start(NEW_SHOP)
     assert bravo.ready().command(add("rum")) == 2
@@ -347,7 +339,7 @@ def test_a_service_keeps_its_data_when_it_grows_to_three_replicas(mesh, language
     assert not any(mesh.view(name)["logs"][0]["diverged_index"] for name in mesh.names)
     bravo.proc.kill()
     assert alpha.command(add("tea"), key="k") == 1 and charlie.command(add("gin")) == 3
-    refused(start(NEW_SHOP), "bravo.*Without `name` or ZMQNET_NAME, a replica is called solo")
+    refused(start(NEW_SHOP), "peers file")
 
 
 def test_calls_count_once_while_replicas_are_killed(mesh, start):

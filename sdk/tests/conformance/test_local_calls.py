@@ -15,7 +15,6 @@ pytestmark = pytest.mark.limit(180)
 
 TABLE = {"key": "str", "row": {"n": "int"}}
 POLLS_SECONDS = 0.5  # in which a worker looks at the election several times
-SOLO = ("--data", "shop.data")
 
 
 def release(number):
@@ -83,7 +82,7 @@ def test_two_containers_share_a_volume(mesh, start, second):
     new = start(second, before=container()).ready()
     assert new.ask("is_replica") == bool(second)
     assert [add(new, "rum"), add(old, "gin")] == [2, 3]
-    zmqnet(mesh, "wait", "--log", "-t", "60s", *SOLO)
+    zmqnet(mesh, "wait", "--log", "-t", "60s", "--data", "shop.data")
     new.proc.kill()
     assert add(old, "ale") == 4 and old.ask("is_replica")
 

@@ -31,16 +31,16 @@ for (const backups of ["backups", {}, { dir: "b", every: 1500 }, { dir: "b", oft
     await assert.rejects(open(Notes, { backups }), TypeError);
 
 const backups = process.argv[2] === "option" ? { dir: "backups", every: 1000, keep: 5 } : undefined;
-const notes = await open(Notes, { backups, paused: true, timeout: 60000 });
+const notes = await open(Notes, { name: "alpha", backups, paused: true, timeout: 60000 });
 await notes.put({ key: "a", text: "kept" });
 const newest = () => {
     const names = existsSync("backups") ? readdirSync("backups") : [];
     return `backups/${names
-        .filter((name) => name.startsWith("Notes-solo-"))
+        .filter((name) => name.startsWith("Notes-alpha-"))
         .sort()
         .at(-1)}`;
 };
-const logStatus = async () => (await notes.client.status("solo")).logs[0];
+const logStatus = async () => (await notes.client.status("alpha")).logs[0];
 const { appliedIndex } = await logStatus();
 while ((await logStatus()).backupIndex < appliedIndex) await sleep(10);
 await notes.close();

@@ -85,8 +85,9 @@ function makeWork({ commands = {}, periodic = {}, tasks = {}, choice }) {
     return work;
 }
 
-function makeService({ name = "Suite", tables, fields = {}, indexes = {}, ...more }) {
+function makeService({ name = "Suite", tables, fields = {}, indexes = {}, version = 1, ...more }) {
     const work = makeWork(more);
+    for (let to = 2; to <= version; to++) (work.migrations ??= {})[to] = () => {};
     function interpret({ program }) {
         return JSON.stringify(plain(interpreter(this, new Map(), program)(JSON.parse(program))));
     }
@@ -278,6 +279,13 @@ const requests = {
         for await (const _ of handle.watch.query({ program: JSON.stringify(program) }))
             console.error("answered");
     },
+    follow({ program }) {
+        void (async () => {
+            for await (const answer of handle.watch.query({ program: JSON.stringify(program) }))
+                console.error(`followed ${answer}`);
+        })();
+    },
+    lead: () => void handle.whileLeading(async () => console.error("leading")),
     relay: ({ program, value, options }) =>
         handle.using(translate(options)).relay({ program: JSON.stringify(program), value }),
     begin(members) {
@@ -302,6 +310,10 @@ const requests = {
     async operator({ name, options }) {
         if (name === "reset_clock") return (await handle.operator.resetClock()) / 1000;
         return withSnakeCase(await handle.operator[name](options));
+    },
+    async cluster({ name, args, options }) {
+        const operands = name === "meet" ? [args] : args;
+        return withSnakeCase((await handle.cluster[name](...operands, translate(options))) ?? null);
     },
     async gate({ path }) {
         const { Release } = await importInternal("service/release.js");

@@ -165,6 +165,8 @@ def make_service(described):
         return Interpreter(self, row_types).evaluate(["do", first, json.loads(program)])
 
     members["relay"] = zmqnet.command(relay)
+    for version in range(2, described.get("version", 1) + 1):
+        members[f"to_{version}"] = zmqnet.migration(version)(lambda data: None)
     members["__annotations__"] = annotations
     return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
 
@@ -364,6 +366,16 @@ class Driver:
         for _ in self.handle.watch(self.service.query, json.dumps(program)):
             print("answered", file=sys.stderr, flush=True)
 
+    def follow(self, program):
+        def run():
+            for answer in self.handle.watch(self.service.query, json.dumps(program)):
+                sys.stderr.write(f"followed {answer}\n")
+
+        threading.Thread(target=run, daemon=True).start()
+
+    def lead(self):
+        self.handle.while_leading(lambda leadership: sys.stderr.write("leading\n"))
+
     def relay(self, program, value, options):
         handle = self.handle.using(**options) if options else self.handle
         return handle.call(self.service.relay, json.dumps(program, separators=",:"), value)
@@ -403,6 +415,9 @@ class Driver:
     def operator(self, name, options):
         result = getattr(self.handle.operator, name)(*options.pop("ids", ()), **options)
         return result.total_seconds() if isinstance(result, datetime.timedelta) else result
+
+    def cluster(self, name, args, options):
+        return plain(getattr(self.handle.cluster, name)(*args, **options))
 
     def gate(self, path):
         from zmqnet.service.release import Release

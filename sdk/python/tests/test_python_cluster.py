@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: MIT
+"""Managed clusters, as far as only Python has them: Replica, asyncio, fork() and `serve`. The rules
+for services are in sdk/tests/conformance/test_cluster.py."""
+
+import re
+import signal
+import sys
+
+import pytest
+
+from support import python
+from support.mesh import Mesh
+from support.wait import wait_until
+
+pytestmark = [python.unsanitized, pytest.mark.limit(120)]
+
+SHOP = """
+import dataclasses, zmqnet
+@dataclasses.dataclass
+class Shop:
+    sold: int = 0
+
+    @zmqnet.command
+    def sell(self) -> int:
+        self.sold += 1
+        return self.sold
+
+@dataclasses.dataclass
+class Rota:
+    turn: int = 0
+
+    @zmqnet.command
+    def next(self) -> int:
+        self.turn += 1
+        return self.turn
+"""
+
+PREAMBLE = """
+import asyncio, os, queue, sys, time, zmqnet
+from pytest import raises
+from shop import Rota, Shop
+from zmqnet import Client, Cluster, Replica
+
+ADDRESS = dict(zip(("alpha", "bravo", "charlie"), sys.argv[1:]))
+def place(name):
+    return dict(name=name, data_dir=name, listen=ADDRESS[name], timeout=60)
+def machine(name, **options):
+    return Replica(Cluster(name), name, listen=ADDRESS[name], timeout=60, **options)
+def until(condition):
+    while not condition():
+        time.sleep(0.01)
+class Sum:
+    n = 0
+    def apply(self, entry):
+        self.n += int(entry.body)
+        return str(self.n)
+    def save(self):
+        return str(self.n)
+    def load(self, file):
+        self.n = int(file.read())
+"""
+
+
+@pytest.fixture
+def mesh():
+    """Only the directory and the ports."""
+    with Mesh(run=0) as mesh:
+        mesh.path.unlink()
+        (mesh.dir / "shop.py").write_text(SHOP)
+        yield mesh
+
+
+def passes(mesh, program):
+    """The program has the assertions."""
+    addresses = (f"127.0.0.1:{port}" for port in mesh.port.values())
+    proc = python.start(mesh, PREAMBLE + program, *addresses)
+    assert proc.wait(90) == 0, proc.err.text()
+    assert "Exception ignored" not in proc.err.text()
+
+
+# ---- Replica ----
+
+
+def test_machines_that_only_send_messages(mesh):
+    program = """
+def start(name, **options):
+    replica = machine(name, on_end=ends.put, **options)
+    replica.handler(lambda message: name)
+    replica.start()
+    return replica
+
+ends = queue.Queue()
+alpha = start("alpha", create=True)
+bravo = start("bravo", join=alpha.cluster.invite())
+until(lambda: not ends.empty() or bravo.cluster_state() == "member")
+assert ends.empty(), ends.get()
+assert bravo.ask("alpha", "who").reply == b"alpha"
+
+alpha.cluster.grant("app", "send", "app.json")
+for client in Client("app.json", timeout=60), Client(Cluster("bravo"), timeout=60):
+    assert client.ask("bravo", "who").reply == b"bravo"
+    with raises(zmqnet.Error) as raised:
+        client.update_peers("app.json")
+    assert raised.value.name == "ECONFIG"
+
+alpha.cluster.remove("bravo")
+until(lambda: bravo.cluster_state() == "fenced")
+assert bravo.status().cluster_problem_code == "fenced"
+assert list(alpha.send("who").deliveries) == ["alpha"]
+"""
+    passes(mesh, program)
+
+
+def test_a_state_machine_is_told_to_open_again(mesh):
+    program = """
+ends = queue.Queue()
+with machine("alpha", create=True, state=Sum()) as alpha:
+    assert alpha.append("5").reply == b"5"
+    token = alpha.cluster.invite()
+    with machine("bravo", create=True, state=Sum(), on_end=ends.put) as bravo:
+        bravo.append("100")
+        with raises(zmqnet.HasData):
+            bravo.cluster.join(token)
+        bravo.cluster.join(token, set_aside=True)
+        assert ends.get().name == "EREOPEN"
+        with raises(zmqnet.Error, match="."):
+            bravo.cluster_state()
+    with Replica(Cluster("bravo"), state=Sum(), timeout=60) as bravo:
+        assert bravo.name == "bravo"
+        bravo.cluster.wait(timeout=60)
+        assert bravo.append("1").reply == b"6" and ends.empty()
+
+        with machine("charlie", join=token, state=Sum(), on_end=ends.put):
+            assert ends.get().name == "ESECURITY"
+"""
+    passes(mesh, program)
+
+
+def test_mistakes_are_refused_without_showing_the_token(mesh):
+    program = """
+with raises(TypeError, match="Pass zmqnet.Cluster"):
+    Replica("peers.json", "alpha", create=True)
+with raises(TypeError, match="`data_dir`"):
+    machine("alpha", state=Sum(), data_dir="elsewhere")
+with raises(zmqnet.Error) as raised:
+    machine("alpha").start()
+assert raised.value.name == "ECONFIG"
+
+for token, kind in (b"secret", TypeError), ("secret\\0", ValueError), ("secret" * 999, zmqnet.Error):
+    for call in (
+        lambda: Cluster("alpha").join(token),
+        lambda: machine("alpha", join=token).start(),
+        lambda: zmqnet.open(Shop, join=token),
+    ):
+        with raises(kind) as raised:
+            call()
+        assert "secret" not in repr(raised.value), raised.value
+
+with zmqnet.open(Shop, **place("alpha")) as alpha:
+    token = alpha.cluster.invite()
+    with zmqnet.open(Shop, join=token, **place("bravo")) as bravo:
+        assert token not in repr([bravo, bravo.cluster, bravo._host.settings])
+    with raises(TypeError, match="`stolen` must be"):
+        alpha.cluster.remove("bravo", stolen="false")
+with raises(zmqnet.NeverSent):
+    alpha.cluster.invite()
+"""
+    passes(mesh, program)
+
+
+# ---- services ----
+
+
+def test_several_services_join_together_in_asyncio(mesh):
+    program = """
+async def main():
+    async with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+        assert (await shop.call(Shop.sell), await rota.call(Rota.next)) == (1, 1)
+        token = await shop.cluster.invite()
+        async with zmqnet.open_all(Shop, Rota, **place("bravo")) as (new_shop, new_rota):
+            await new_rota.cluster.join(token, timeout=60)
+            assert (await new_shop.call(Shop.sell), await new_rota.call(Rota.next)) == (2, 2)
+            await new_shop.cluster.remove("bravo", timeout=60)
+        assert await shop.call(Shop.sell) == 3
+asyncio.run(main())
+"""
+    passes(mesh, program)
+
+
+def test_a_child_of_fork_follows_a_join(mesh):
+    program = """
+import subprocess
+alpha = zmqnet.open(Shop, **place("alpha"))
+alpha.call(Shop.sell)
+token = alpha.cluster.invite()
+serve = [sys.executable, "-m", "zmqnet", "serve", "shop:Shop", "-n", "bravo", "--data", "bravo"]
+with subprocess.Popen([*serve, "--listen", ADDRESS["bravo"]]) as replica:
+    try:
+        bravo = zmqnet.open(Shop, data_dir="bravo", replica=False, timeout=60)
+        if (child := os.fork()) == 0:
+            bravo.cluster.join(token, timeout=60)
+            os._exit(bravo.call(Shop.sell))
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 2
+        assert bravo.call(Shop.sell) == 3 and replica.poll() is None
+    finally:
+        replica.terminate()
+"""
+    passes(mesh, program)
+
+
+def test_serve_joins_with_a_token(mesh):
+    def serve(name, *options):
+        place = "-n", name, "--data", name, "--listen", f"127.0.0.1:{mesh.port[name]}"
+        argv = sys.executable, "-m", "zmqnet", "serve", "shop:Shop", *place, *options
+        return mesh.spawn(*argv, extra_env=python.ENVIRONMENT)
+
+    def is_ready(proc, name):
+        return wait_until(proc.out.all, 60, name) == [f"ready {name} {mesh.endpoint(name)}"]
+
+    assert is_ready(serve("alpha"), "alpha")
+    invite = python.start(mesh, "import zmqnet; print(zmqnet.Cluster('alpha').invite())")
+    assert invite.wait(60) == 0
+    [token] = invite.out.all()
+    bravo = serve("bravo", "--join", token)
+    assert is_ready(bravo, "bravo")
+    charlie = serve("charlie", "--join", token)
+    assert charlie.wait(60) == 1 and re.search("^zmqnet: .*token", charlie.err.text(), re.M)
+    bravo.signal(signal.SIGTERM)
+    assert bravo.wait(30) == 0 and token not in bravo.err.text() + charlie.err.text()

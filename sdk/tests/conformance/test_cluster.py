@@ -1,0 +1,437 @@
+# SPDX-License-Identifier: MIT
+"""A service in a managed cluster: joining, leaving, keys and recovery, while its handles stay open."""
+
+import http.client
+import shutil
+import stat
+
+import pytest
+
+from support import ports
+from support.wait import wait_until
+
+from .harness import CallError, Driver, op
+
+pytestmark = pytest.mark.limit(180)
+
+TABLE = {"key": "str", "row": {"n": "int"}}
+SHOP = {"name": "Shop", "tables": {"stock": TABLE}}
+KEYS = op.keys(op.search("stock"))
+REFUSAL_SECONDS = 0.5  # the timeout of a call that is expected to fail
+
+
+def add(worker, key, **options):
+    """Returns the number of rows."""
+    return worker.command(op.set("stock", key, {"n": 1}), op.size("stock"), **options)
+
+
+def fails(status, function, *args, **options):
+    with pytest.raises(CallError) as raised:
+        function(*args, **options)
+    assert raised.value.status == status, raised.value
+    return raised.value
+
+
+def codes(worker):
+    return [problem["code"] for problem in worker.ask("health")["problems"]]
+
+
+def members(worker):
+    return sorted(member["name"] for member in worker.ask("health")["members"])
+
+
+def said(worker, pattern, times=1):
+    wait_until(lambda: len(worker.proc.err.matching(pattern)) >= times, 60, pattern)
+
+
+def is_fenced(worker):
+    wait_until(lambda: "fenced" in codes(worker), 60, "the machine reports that it is fenced")
+    assert worker.ask("health")["verdict"] == "unavailable"
+    wait_until(lambda: status_of_write(worker) == "ECLUSTER", 60, "a call fails with ECLUSTER")
+    return True
+
+
+def status_of_write(worker):
+    """On a busy machine, a call with a short timeout may also end with Unknown or NeverSent."""
+    with pytest.raises(CallError) as raised:
+        add(worker, "never", timeout=REFUSAL_SECONDS)
+    return raised.value.status
+
+
+class Machines:
+    """Each machine has a name, a directory of that name, and a port."""
+
+    def __init__(self, mesh, language):
+        self._mesh, self._language = mesh, language
+        self.drivers, self.tokens = [], []
+
+    def address(self, name):
+        return f"127.0.0.1:{self._mesh.port[name]}"
+
+    def driver(self, **environment):
+        self.drivers.append(Driver(self._mesh, self._language, **environment))
+        return self.drivers[-1]
+
+    def start(self, machine, service=SHOP, environment={}, **options):
+        """Starts a worker of that machine. Does not wait."""
+        place = {"name": machine, "data_dir": machine, "listen": self.address(machine)}
+        return self.driver(**environment).start(service, **place | options)
+
+    def open(self, machine, service=SHOP, **options):
+        return self.start(machine, service, **options).ready()
+
+    def invite(self, worker, **options):
+        self.tokens.append(worker.cluster("invite", **options))
+        return self.tokens[-1]
+
+    def cluster_of(self, n):
+        """Returns a worker of each machine. The service has one row."""
+        first = self.open("alpha")
+        assert add(first, "tea") == 1
+        workers = [first, *(self.open(m, join=self.invite(first)) for m in self._mesh.names[1:n])]
+        for worker in workers:
+            worker.cluster("wait", timeout=60)
+        return workers
+
+
+@pytest.fixture
+def machines(mesh, language):
+    """Afterwards checks that no token was logged."""
+    mesh.path.rename(mesh.dir / "unused.json")
+    machines = Machines(mesh, language)
+    yield machines
+    for driver in machines.drivers:
+        assert not any(token[-40:] in driver.proc.err.text() for token in machines.tokens)
+
+
+# ---- joining ----
+
+
+@pytest.mark.quick
+def test_a_machine_joins_when_it_opens_with_a_token(machines):
+    alpha = machines.open("alpha")
+    assert add(alpha, "tea") == 1
+    token = machines.invite(alpha)
+    bravo = machines.open("bravo", join=token)
+    assert add(bravo, "rum") == 2 and members(alpha) == ["alpha", "bravo"]
+    bravo.close()
+    assert add(machines.open("bravo", join=token), "gin") == 3, "a used token is ignored"
+
+
+def test_three_machines_outlast_the_loss_of_one(machines):
+    alpha, bravo = machines.cluster_of(2)
+    wait_until(lambda: codes(alpha) == ["no_failover"], 60, "two machines have no failover")
+    charlie = machines.open("charlie", environment={"ZMQNET_JOIN": machines.invite(bravo)})
+    wait_until(lambda: charlie.ask("health")["may_fail"] == 1, 60, "one machine may fail")
+    alpha.proc.kill()
+    assert [add(bravo, "rum"), add(charlie, "gin")] == [2, 3]
+
+
+def test_an_invitation_may_name_a_role(machines):
+    alpha = machines.open("alpha")
+    bravo = machines.open("bravo", join=machines.invite(alpha, role="observer"))
+    assert add(bravo, "tea") == 1
+    assert [member["role"] for member in alpha.ask("health")["members"]] == ["member", "observer"]
+    bravo.proc.kill()
+    assert add(alpha, "rum") == 2
+
+
+def test_a_machine_that_does_not_listen_cannot_invite(machines):
+    alone = machines.driver().start(SHOP).ready()
+    assert "listen" in fails("ESTATE", alone.cluster, "invite").text
+
+
+def test_any_worker_can_join_and_all_handles_keep_working(mesh, machines):
+    [alpha], [port] = machines.cluster_of(1), ports.take(1)
+    (mesh.dir / "token").write_text("a token for the requests of HTTP")
+    options = {"http": f"127.0.0.1:{port}", "http_token": "token"}
+    replica, worker = (machines.open("bravo", **options) for _ in range(2))
+    script = machines.driver().start(SHOP, data_dir="bravo", replica=False).ready()
+    for each in replica, worker:
+        each.ask("follow", program=KEYS)
+        said(each, r"^followed \[\]")
+    replica.ask("lead")
+    said(replica, "^leading")
+
+    worker.cluster("join", machines.invite(alpha), timeout=60)
+    assert replica.ask("is_replica") and not worker.ask("is_replica")
+    assert [add(worker, "rum"), add(replica, "gin"), add(script, "ale")] == [2, 3, 4]
+    for each in replica, worker:
+        said(each, r'^followed \["ale", ?"gin", ?"rum", ?"tea"\]')
+    wait_until(lambda: readiness(port) == 200, 60, "the machine is ready over HTTP")
+    assert not replica.proc.err.matching("opened again"), "reopening is not a failure"
+
+    alpha.cluster("remove", "alpha", timeout=60)
+    said(replica, "^leading", times=2)
+
+
+def readiness(port):
+    connection = http.client.HTTPConnection("127.0.0.1", port)
+    connection.request("GET", "/readyz")
+    return connection.getresponse().status
+
+
+def test_a_join_may_rename_the_machine(machines):
+    [alpha] = machines.cluster_of(1)
+    first, second = (machines.open("bravo", name="alpha") for _ in range(2))
+    token = machines.invite(alpha)
+    assert "alpha" in fails("ECONFIG", second.cluster, "join", token).text
+    second.cluster("join", token, name="bravo", timeout=60)
+    assert members(alpha) == ["alpha", "bravo"] and add(first, "rum") == 2
+    first.close()
+    assert add(second, "gin") == 3 and second.ask("is_replica")
+
+
+def test_data_is_set_aside_only_on_request(mesh, machines):
+    [alpha], bravo = machines.cluster_of(1), machines.open("bravo")
+    assert add(bravo, "own") == 1
+    token = machines.invite(alpha)
+    assert fails("EHASDATA", bravo.cluster, "join", token).kind == "HasData"
+    assert add(bravo, "more") == 2 and members(alpha) == ["alpha"]
+    assert not list(mesh.dir.glob("bravo/aside-*"))
+
+    bravo.cluster("join", token, set_aside=True, timeout=60)
+    assert bravo.query(KEYS) == ["tea"]
+    assert len(list(mesh.dir.glob("bravo/aside-*/raft-Shop"))) == 1
+
+
+def test_open_sets_data_aside_only_on_request(machines):
+    [alpha], bravo = machines.cluster_of(1), machines.open("bravo")
+    assert add(bravo, "own") == 1
+    bravo.close()
+    token = machines.invite(alpha)
+    assert fails("EHASDATA", machines.open, "bravo", join=token).kind == "HasData"
+    bravo = machines.open("bravo")
+    assert bravo.query(KEYS) == ["own"]
+    bravo.close()
+    assert machines.open("bravo", join=token, set_aside=True).query(KEYS) == ["tea"]
+
+
+def test_a_restored_machine_does_not_restore_again_after_a_join(machines):
+    [alpha], charlie = machines.cluster_of(1), machines.open("charlie")
+    assert add(charlie, "own") == 1 and charlie.ask("backup", path="own.backup")
+    bravo = machines.open("bravo", restore="own.backup")
+    bravo.cluster("join", machines.invite(alpha), set_aside=True, timeout=60)
+    assert add(bravo, "rum") == 2 and bravo.query(KEYS) == ["rum", "tea"]
+
+
+def test_a_bad_token_is_refused_and_changes_nothing(machines):
+    [alpha] = machines.cluster_of(1)
+    used = machines.invite(alpha)
+    machines.open("bravo", join=used)
+    mistyped = used[:-20] + ("a" if used[-20] != "a" else "b") + used[-19:]
+    for token, status in (mistyped, "EINVAL"), (used[:-8], "EINVAL"), (used, "ESECURITY"):
+        assert token[-40:] not in fails(status, machines.open, "charlie", join=token).text
+
+    charlie = machines.open("charlie")
+    for token, status in (mistyped, "EINVAL"), (used, "ESECURITY"):
+        assert token[-40:] not in fails(status, charlie.cluster, "join", token).text
+    assert add(charlie, "own") == 1 and members(alpha) == ["alpha", "bravo"]
+
+
+def test_a_worker_with_a_bad_token_still_takes_the_replica_over(machines):
+    [alpha], first = machines.cluster_of(1), machines.open("bravo")
+    assert add(first, "own") == 1
+    second = machines.open("bravo", join=machines.invite(alpha))
+    first.close()
+    assert add(second, "more") == 2 and members(alpha) == ["alpha"]
+
+
+def test_a_member_of_a_larger_cluster_cannot_join_another(machines):
+    _, bravo = machines.cluster_of(2)
+    token = machines.invite(machines.open("charlie"))
+    fails("ESTATE", bravo.cluster, "join", token, set_aside=True)
+    assert add(bravo, "rum") == 2
+
+
+def test_a_join_with_another_data_version_is_refused(machines):
+    [alpha] = machines.cluster_of(1)
+    token = machines.invite(alpha)
+    error = fails("ECONFIG", machines.open, "bravo", SHOP | {"version": 2}, join=token)
+    assert "Shop" in error.text and "version" in error.text
+    assert members(alpha) == ["alpha"]
+    assert add(machines.open("bravo", join=token), "rum") == 2, "the token is still valid"
+
+
+# ---- leaving ----
+
+
+@pytest.mark.parametrize("caller", [0, 1], ids=["by the remaining one", "by the leaving one"])
+@pytest.mark.parametrize("leaving", [0, 1], ids=["founder", "joiner"])
+def test_two_machines_shrink_to_one(machines, leaving, caller):
+    """The removal needs the vote of the leaving machine, which may be switched off right after."""
+    workers = machines.cluster_of(2)
+    pair = workers[1 - leaving], workers[leaving]
+    pair[caller].cluster("remove", ("alpha", "bravo")[leaving], timeout=60)
+    pair[1].proc.kill()
+    assert add(pair[0], "rum") == 2 and len(members(pair[0])) == 1
+
+
+def test_a_dead_machine_is_replaced(mesh, machines):
+    alpha, bravo, charlie = machines.cluster_of(3)
+    charlie.proc.kill()
+    shutil.rmtree(mesh.dir / "charlie")
+    fails("ENOPEER", alpha.cluster, "remove", "zulu")
+    bravo.cluster("remove", "charlie", timeout=60)
+    charlie = machines.open("charlie", join=machines.invite(alpha))
+    wait_until(lambda: charlie.ask("health")["may_fail"] == 1, 60, "one machine may fail")
+    alpha.proc.kill()
+    assert add(charlie, "rum") == 2
+
+
+def test_a_removed_machine_opens_reports_it_and_joins_again(machines):
+    alpha, bravo = machines.cluster_of(2)
+    alpha.cluster("remove", "bravo", timeout=60)
+    assert is_fenced(bravo) and add(alpha, "rum") == 2
+    bravo.close()
+
+    old_token = machines.tokens[0]
+    replica, worker = (machines.open("bravo", join=old_token) for _ in range(2))
+    script = machines.driver().start(SHOP, data_dir="bravo", replica=False).ready()
+    assert is_fenced(replica) and is_fenced(worker) and is_fenced(script)
+    worker.cluster("join", machines.invite(alpha), timeout=60)
+    assert [add(worker, "gin"), add(replica, "ale")] == [3, 4]
+    assert "fenced" not in codes(worker)
+
+
+def test_a_removed_machine_joins_again_when_it_opens_with_a_new_token(machines):
+    alpha, bravo = machines.cluster_of(2)
+    alpha.cluster("remove", "bravo", timeout=60)
+    assert is_fenced(bravo)
+    bravo.close()
+    bravo = machines.open("bravo", join=machines.invite(alpha))
+    assert "fenced" not in codes(bravo) and add(bravo, "rum") == 2
+
+
+# ---- keys and addresses ----
+
+
+def test_a_granted_client_follows_the_cluster_until_it_is_revoked(mesh, machines):
+    [alpha] = machines.cluster_of(1)
+    alpha.cluster("grant", "app", "send", "app.json")
+    assert stat.S_IMODE((mesh.dir / "app.json").stat().st_mode) == 0o600
+    fails("ESTATE", alpha.cluster, "grant", "other", "send", "app.json")
+    client = machines.driver().start(SHOP, peers="app.json").ready()
+    assert add(client, "rum") == 2 and not (mesh.dir / "shop.data").exists()
+    fails("ECONFIG", client.cluster, "invite")
+
+    bravo = machines.open("bravo", join=machines.invite(alpha))
+    wait_until(lambda: "bravo" in (mesh.dir / "app.json").read_text(), 60, "the file lists bravo")
+    bravo.cluster("remove", "alpha", timeout=60)
+    alpha.proc.kill()
+    assert add(client, "gin") == 3
+    assert add(machines.driver().start(SHOP, peers="app.json").ready(), "ale") == 4
+
+    bravo.cluster("revoke", "app", timeout=60)
+    status_of_write(client)
+    assert bravo.query(op.size("stock")) == 4
+    fails("ENOPEER", bravo.cluster, "revoke", "nobody")
+
+
+def test_a_grant_has_only_its_right(machines):
+    [alpha] = machines.cluster_of(1)
+    alpha.cluster("grant", "report", "read", "report.json")
+    client = machines.driver().start(SHOP, peers="report.json").ready()
+    assert client.query(KEYS) == ["tea"]
+    with pytest.raises(CallError, match="key"):
+        add(client, "rum")
+    with pytest.raises(CallError, match="`right` must be"):
+        alpha.cluster("grant", "other", "write", "other.json")
+
+
+def test_workers_keep_working_after_a_rotation(machines):
+    alpha, bravo, charlie = machines.cluster_of(3)
+    script = machines.driver().start(SHOP, data_dir="alpha", replica=False).ready()
+    for worker in script, bravo:
+        worker.cluster("rotate", timeout=60)
+    assert [add(script, "rum"), add(bravo, "gin")] == [2, 3]
+    alpha.proc.kill()
+    assert add(script, "ale") == 4, "the script reaches the others with the new key"
+
+
+def test_one_call_repairs_a_cluster_whose_addresses_have_all_changed(mesh, machines):
+    for worker in machines.cluster_of(2):
+        worker.close()
+    mesh.port.update(zip(mesh.names, ports.take(len(mesh.names))))
+    alpha, bravo = (machines.open(name, wait=False) for name in ("alpha", "bravo"))
+    wait_until(lambda: bravo.ask("is_replica"), 60, "the replica runs")
+    alpha.cluster("meet", machines.address("bravo"), timeout=60)
+    assert [add(alpha, "rum"), add(bravo, "gin")] == [2, 3]
+
+
+# ---- recovery ----
+
+
+def test_the_survivor_of_two_recovers_and_its_handles_keep_working(machines):
+    alpha, bravo = machines.cluster_of(2)
+    worker = machines.open("bravo", join=machines.tokens[0])
+    worker.ask("follow", program=KEYS)
+    said(worker, "^followed")
+    fails("ESTATE", worker.cluster, "recover")
+    assert add(alpha, "rum") == 2
+    alpha.proc.kill()
+    wait_until(lambda: "machine_down" in codes(worker), 60, "alpha is down")
+    assert "recover" in fails("ENOQUORUM", worker.cluster, "remove", "alpha").text
+
+    report = worker.cluster("recover", timeout=120)
+    assert (report["may_have_lost_writes"], report["dropped"]) == (False, 1)
+    assert "alpha" in report["text"]
+    assert [add(worker, "gin"), add(bravo, "ale")] == [3, 4] and members(worker) == ["bravo"]
+    said(worker, r'^followed \["ale", ?"gin", ?"rum", ?"tea"\]')
+
+
+def test_machines_that_return_after_a_recovery_are_fenced(machines):
+    """The two old machines are a majority of the old cluster, and could otherwise acknowledge
+    writes beside the survivor."""
+    alpha, *lost = machines.cluster_of(3)
+    for worker in lost:
+        worker.proc.kill()
+    wait_until(lambda: codes(alpha).count("machine_down") == 2, 60, "two machines are down")
+    report = alpha.cluster("recover", timeout=120)
+    assert (report["may_have_lost_writes"], report["dropped"]) == (True, 2)
+    assert add(alpha, "rum") == 2
+
+    returned = [machines.start(name) for name in ("bravo", "charlie")]
+    for worker in returned:
+        status_of_write(worker.ready())
+        assert is_fenced(worker)
+    returned[0].cluster("join", machines.invite(alpha), timeout=60)
+    assert returned[0].query(KEYS) == ["rum", "tea"]
+
+
+def test_a_machine_recovers_while_open_still_waits_for_a_majority(machines):
+    for worker in machines.cluster_of(2):
+        worker.proc.kill()
+    alpha = machines.open("alpha", wait=False)
+    alpha.cluster("recover", timeout=120)
+    assert add(alpha, "rum") == 2
+
+
+def test_a_recovery_from_a_backup_keeps_the_clients(machines):
+    [alpha] = machines.cluster_of(1)
+    assert alpha.ask("backup", path="last.backup")
+    alpha.cluster("grant", "app", "send", "app.json")
+    client = machines.driver().start(SHOP, peers="app.json").ready()
+    assert add(client, "rum") == 2
+    client.ask("follow", program=KEYS)
+    said(client, "^followed")
+
+    report = alpha.cluster("recover", backup="last.backup", timeout=120)
+    assert (report["may_have_lost_writes"], report["dropped"]) == (True, 0)
+    assert alpha.query(KEYS) == client.query(KEYS) == ["tea"]
+    said(client, r'^followed \["tea"\]')
+    assert add(client, "gin") == 2
+
+
+# ---- a peers file ----
+
+
+def test_a_cluster_of_one_continues_under_a_peers_file(mesh, machines):
+    [alpha] = machines.cluster_of(1)
+    alpha.close()
+    (mesh.dir / "unused.json").rename(mesh.path)
+    mesh.make_keys()
+    workers = [machines.start(name) for name in mesh.names]
+    alpha, bravo, _ = (worker.ready() for worker in workers)
+    assert add(bravo, "rum") == 2 and members(alpha) == list(mesh.names)
+    assert "peers.json" in fails("ECONFIG", alpha.cluster, "invite").text
