@@ -50,6 +50,7 @@ export class Transactions {
 /* A rule is a test, and what it wants. */
 const TEXT = [isText, `a string of at most ${TEXT_BYTES_MAX} bytes, without NUL`];
 const FLAG = [(value) => typeof value === "boolean", "true or false"];
+const TOKEN = [isText, "a token, which is the string from invite()"];
 const LEVEL = [(value) => LEVELS.includes(value), `one of ${LEVELS.join(", ")}`];
 const whole = (min, max, unit = "") => [
     (value) => isBetween(value, min, max),
@@ -71,6 +72,10 @@ const RULES = {
     localReplica: TEXT,
     key: TEXT,
     listen: TEXT,
+    create: FLAG,
+    join: TOKEN,
+    advertise: TEXT,
+    setAside: FLAG,
     stopSnapshotTimeout: whole(0, 86400000, "milliseconds"),
     messageMax: whole(1, 2 ** 30, "bytes"),
     logLevel: LEVEL,
@@ -191,23 +196,44 @@ export const PERIODIC_RULES = {
     internal: FLAG,
 };
 
+const oneOf = (values) => [(value) => values.includes(value), `one of ${values.join(", ")}`];
+
+/* Of the operations of a managed cluster. */
+export const CLUSTER_RULES = {
+    ...BACKUP_RULES,
+    token: TOKEN,
+    role: TEXT,
+    stolen: FLAG,
+    addresses: [
+        (value) => NAMES[0](value) && isBetween(value.length, 1, 16),
+        'an array of 1 to 16 strings such as "HOST" or "HOST:PORT"',
+    ],
+    right: oneOf(["status", "read", "send", "operate"]),
+    backup: TEXT,
+};
+
 const STATES = ["failing", "suspended", "pending", "running", "future", "any"];
 
 export const OPERATOR_RULES = {
     ids: [(value) => Array.isArray(value) && value.every((id) => typeof id === "string"), NAMES[1]],
     call: [(value) => isText(value) && value !== "", "the name of a command or a task"],
     all: FLAG,
-    state: [(value) => STATES.includes(value), `one of ${STATES.join(", ")}`],
+    state: oneOf(STATES),
 };
+
+/* In place of brief(), for a value that may contain a token. */
+const typeOf = (value) => `this value of the type ${typeof value}`;
 
 function check(name, value, rules = RULES) {
     const [isRight, what] = rules[name];
-    if (!isRight(value)) throw new TypeError(`\`${name}\` must be ${what}, not ${brief(value)}`);
+    if (isRight(value)) return;
+    const shown = rules[name] === TOKEN ? typeOf(value) : brief(value);
+    throw new TypeError(`\`${name}\` must be ${what}, not ${shown}`);
 }
 
 /* checkRequired({ name, path }) */
-export function checkRequired(values) {
-    for (const [name, value] of Object.entries(values)) check(name, value);
+export function checkRequired(values, rules = RULES) {
+    for (const [name, value] of Object.entries(values)) check(name, value, rules);
 }
 
 /* V8 makes an object slow if it has no prototype at all. */
@@ -221,9 +247,9 @@ export const ownOptions = (options) => Object.assign(Object.create(NOTHING), opt
 export function checkOptions(given = {}, names, rules = RULES) {
     if (!isPlain(given)) {
         const what = typeof given === "object" ? "a plain object" : "an object";
+        const shown = names.includes("join") && isText(given) ? typeOf(given) : brief(given);
         throw new TypeError(
-            `the options must be ${what}, not ${brief(given)}. The valid options are ` +
-                `${names.join(", ")}`,
+            `the options must be ${what}, not ${shown}. The valid options are ${names.join(", ")}`,
         );
     }
     const options = ownOptions(given);

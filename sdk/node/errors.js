@@ -32,6 +32,7 @@ export class Unknown extends MeshError {}
 export class NeverSent extends MeshError {}
 export class Full extends MeshError {}
 export class Unchanged extends MeshError {}
+export class HasData extends MeshError {}
 
 /* A wrong argument, for an error message. */
 export const brief = (value) =>
@@ -94,12 +95,13 @@ const CLASSES = {
     [STATUS.ENEVERSENT]: NeverSent,
     [STATUS.EFULL]: Full,
     [STATUS.EUNCHANGED]: Unchanged,
+    [STATUS.EHASDATA]: HasData,
 };
 
 const FOREIGN_TOKEN =
     "an append can be retried only with the same arguments, and by the client or replica that " +
     "first sent it. The first attempt may have been applied";
-const TURNED_DOWN = ["EFULL", "ECLOSED", "ENOMEM", "EUNKNOWN"];
+const TURNED_DOWN = ["EFULL", "ECLOSED", "ENOMEM", "EUNKNOWN", "ECLUSTER"];
 
 /* The errors that were made from a code alone, each with its cause or "". See explain.js. */
 export const genericErrors = new WeakMap();
@@ -114,8 +116,9 @@ export function errorOf(status, text, receipt) {
 }
 
 /* The library quotes options by their names in C. Some messages also give our spelling. */
-const C_OPTIONS = /`(message_max|data_dir|announced_version|restore_\w+|stop_on_divergence)`/g;
-function respell(text) {
+const C_OPTIONS =
+    /`(message_max|data_dir|set_aside|announced_version|restore_\w+|stop_on_divergence)`/g;
+export function respell(text) {
     return text?.replace(C_OPTIONS, (name) => {
         const ours = name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
         return text.includes(ours) ? name : ours;

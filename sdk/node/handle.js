@@ -3,7 +3,7 @@
 import { performance } from "node:perf_hooks";
 import * as timers from "node:timers";
 import { addon } from "./addon.cjs";
-import { STATUS, errorOf } from "./errors.js";
+import { STATUS, errorOf, respell } from "./errors.js";
 import { explain } from "./explain.js";
 import { ENTRY_MAX } from "./log.js";
 import "./structs.js";
@@ -54,7 +54,10 @@ export class Handle {
     /* For the addon's functions. */
     native;
     messageMax;
-    #name;
+    /* Undefined for a client. It is "" until a deferred node has been opened. */
+    name;
+    /* With `isDeferred`, a job opens the node. Do not use the handle before this has resolved. */
+    opened;
     /* The addon calls these by name, with a subject, a value and a status. Owners add more. */
     handlers = {
         completed: (number, value, status) => this.#complete(number, value, status),
@@ -83,8 +86,17 @@ export class Handle {
     constructor(peers, options) {
         this.native = addon.open(peers, options, this.handlers);
         this.messageMax = options.messageMax ?? MESSAGE_MAX;
-        this.#name = options.name;
         unclosed.add(this);
+        if (options.isReplica) this.name = options.isDeferred ? "" : addon.nodeName(this.native);
+        if (options.isDeferred) this.opened = this.#openLater(options);
+    }
+
+    async #openLater(options) {
+        const start = (native, number) => addon.openLater(native, number, options);
+        await this.call("job", { timeout: Infinity }, start, (text, status) => {
+            if (status !== 0) throw errorOf(status, respell(text));
+        });
+        this.name = addon.nodeName(this.native);
     }
 
     get isClosing() {
@@ -157,11 +169,11 @@ export class Handle {
             size: bytes,
             limit: kind === "mesh" ? this.messageMax : Math.min(this.messageMax, ENTRY_MAX),
             target: noun === "message" || noun === "request" ? peer : log,
-            ownName: this.#name,
+            ownName: this.name,
             quorum,
             channel,
         };
-        if (error?.kind === "ENOPEER" && !this.#closed)
+        if (error?.kind === "ENOPEER" && !this.#closed && this.name !== "")
             facts.replicas = addon.peers(this.native).replicas.map(({ name }) => name);
         return explain(error, facts);
     }

@@ -36,6 +36,9 @@ export class NeverSent extends MeshError {}
 export class Full extends MeshError {}
 /** A read with `knownHash` reached its timeout without a change in the answer. */
 export class Unchanged extends MeshError {}
+/** A join was refused, because the application has written data on this machine. Nothing was
+ * changed. Ask the user, and repeat the join with `setAside`. */
+export class HasData extends MeshError {}
 /** Throw this error in a command, a query or `apply` to refuse a call. The caller gets the same
  * code and text. The sender of a message also gets this error after Message.refuse(). */
 export class Refused extends MeshError {
@@ -59,10 +62,14 @@ export interface Reason {
 
 /* ---- peers and keys ---- */
 
-/** The path of a peers file, or its contents. Only a file can be reloaded. */
+/** The path of a peers file, or its contents. Only a file can be reloaded. A client may also pass
+ * the path of a file from `cluster.grant()`. */
 export type PeersSource = string | { replicas: object[]; [field: string]: unknown };
 
 export type Role = "none" | "member" | "observer" | "learner" | "witness";
+
+/** What a client may do. Each right includes the previous ones. */
+export type Right = "status" | "read" | "send" | "operate";
 
 export interface Peers {
     /** The name of the mesh, or "" if it has no name. */
@@ -88,7 +95,7 @@ export interface Peers {
     /** The number of shards of the log that the option `log` selects, or 0 if it is not sharded. */
     shards: number;
     /** The replicas and clients that have public keys. `may` is set only for clients. */
-    owners: { name: string; may?: "status" | "read" | "send" | "operate"; keys: string[] }[];
+    owners: { name: string; may?: Right; keys: string[] }[];
 }
 
 /**
@@ -117,6 +124,120 @@ export function newKey(path: string): string;
 /** Return the number of the shard that holds this key, from 0 to `shards` - 1. The hash function
  * never changes. */
 export function shardOf(shardKey: Body, shards: number): number;
+
+/* ---- managed clusters: docs/guides/cluster.md ---- */
+
+/** A "joining" machine is presenting its token, or is catching up. A "fenced" machine was removed,
+ * or its cluster has recovered without it. It serves nothing until it joins with a new token. */
+export type ClusterState = "unmanaged" | "joining" | "member" | "fenced";
+
+export interface ClusterCallOptions {
+    /** The timeout in whole milliseconds. The default is 30000, except that recover() has none. */
+    timeout?: number;
+}
+
+/** What a recovery has done. */
+export interface Recovery {
+    /** False only if the survivors are known to have stored every acknowledged write. */
+    mayHaveLostWrites: boolean;
+    /** The number of machines that were dropped. Each is fenced when it reaches this machine. */
+    dropped: number;
+    /** For the operator: the source of each log, what may have been lost, which machines were
+     * dropped, and where the previous data is kept. */
+    text: string;
+}
+
+/**
+ * The operations of a managed cluster. They reach the running replica through the socket in its
+ * directory, so any process that may write there can call them. Each may reject with:
+ *
+ * - `NeverSent`: no replica is running in the directory
+ * - `NoQuorum`: too few machines are running for this change. Nothing was changed
+ * - `Unknown`: the operation has timed out. It may still finish, and repeating it is safe
+ * - `MeshError`: ECONFIG (a peers file is in use), ESTATE (the machine has not joined, has left, or
+ *   does not listen on the network), or ESECURITY (this user may not write to the directory)
+ */
+declare class ClusterOperations {
+    /**
+     * Create a token with which one machine can join within an hour. Until the token is used, it is
+     * as valuable as a machine's key.
+     * @param options.role by default, the machine votes if it is among the first seven
+     */
+    invite(options?: ClusterCallOptions & { role?: Exclude<Role, "learner"> }): Promise<string>;
+    /**
+     * Make this machine join another cluster. It must be alone in its own cluster, or fenced. If
+     * the join fails, the machine continues as before.
+     *
+     * The `cluster` of a service resolves when the machine serves again. A program with a `Replica`
+     * gets the error event "EREOPEN" instead, and must create a new replica.
+     * @param options.name the machine's name in the new cluster, by default its present name
+     * @param options.setAside join even if the application has written data here. That data is kept
+     * in a subdirectory, and is no longer served
+     * @throws {HasData | NeverSent | MeshError} EINVAL (the token is mistyped), ESECURITY (it has
+     * expired or was used), ECONFIG (the name is taken, or the services differ), ESTATE
+     */
+    join(
+        token: string,
+        options?: ClusterCallOptions & { name?: string; setAside?: boolean },
+    ): Promise<void>;
+    /** Wait until the machine is running, is a member, and is ready in all of its logs. */
+    wait(options?: ClusterCallOptions): Promise<void>;
+    /**
+     * Remove a machine, which may be dead, or may be this machine.
+     * @param options.stolen retire the machine's key at once, and cancel all invitations
+     * @throws {NoQuorum | MeshError} ENOPEER, ESTATE (the cluster cannot do without the machine)
+     */
+    remove(name: string, options?: ClusterCallOptions & { stolen?: boolean }): Promise<void>;
+    /**
+     * Tell this machine where the other machines are, after all addresses have changed.
+     * @param addresses 1 to 16 strings of the form "HOST[:PORT]"
+     * @throws {MeshError} ENOPEER if no machine of this cluster has answered at an address
+     */
+    meet(addresses: readonly string[], options?: ClusterCallOptions): Promise<void>;
+    /** Give this machine a new key, and retire its old key. */
+    rotate(options?: ClusterCallOptions): Promise<void>;
+    /**
+     * Give a client access, and write the one file that the client needs. The client uses that file
+     * as its peers file, and follows later changes of members, keys and addresses.
+     * @param path a new file. Only its owner can read it, because it contains a secret key
+     * @throws {MeshError} ECONFIG (the name is taken), ESTATE (the file exists)
+     */
+    grant(name: string, right: Right, path: string, options?: ClusterCallOptions): Promise<void>;
+    /**
+     * End a client's access.
+     * @throws {Unknown | MeshError} Unknown while a machine is down. ENOPEER for an unknown name
+     */
+    revoke(name: string, options?: ClusterCallOptions): Promise<void>;
+    /**
+     * Continue with this machine alone, after a majority was lost, or from a backup. Clients keep
+     * their access, and the other machines need new tokens. The promise resolves as for join().
+     * @param options.backup a backup file, or a directory from `zmqnet backup --all`
+     * @throws {MeshError} ESTATE (the machine is fenced, or no recovery is needed), ECONFIG (a log
+     * has no source that this release can run on), ENOSPACE
+     */
+    recover(options?: ClusterCallOptions & { backup?: string }): Promise<Recovery>;
+}
+export type { ClusterOperations };
+
+/** A managed cluster, as reached through the directory of a machine on this host. A `Replica` or a
+ * `Client` takes it in place of a peers file. The constructor does not touch the directory. */
+export class Cluster extends ClusterOperations {
+    constructor(dataDir: string);
+    /** The absolute path of the directory. The logs are stored in its subdirectory `log`. */
+    readonly dataDir: string;
+}
+
+/** How a machine joins its cluster. */
+export interface JoinOptions {
+    /** A token from `cluster.invite()`. It is ignored once this machine has joined, unless the
+     * machine is fenced and the token is new. */
+    join?: string;
+    /** Join even if the application has written data here, as in `cluster.join()`. */
+    setAside?: boolean;
+    /** The "HOST[:PORT]" under which the others reach this machine. It is needed only behind NAT,
+     * or to follow a name in DNS. */
+    advertise?: string;
+}
 
 /* ---- results ---- */
 
@@ -467,6 +588,10 @@ export interface Status {
     /** The steps of a message, newest first. Only trace() fills this list. */
     steps: Step[];
     stepsAgeUs: number;
+    /** What a machine of a managed cluster reports about its membership: the value of a problem's
+     * code and the details, or 0 and "". */
+    clusterProblemCode: number;
+    clusterProblem: string;
 }
 
 /** One problem of an installation. Act on `code`, because the wording may change. */
@@ -575,8 +700,10 @@ export interface NodeEvents {
     peer: [PeerChange];
     /** Without a listener, log lines go to console.error(). */
     logLine: [LogLine];
-    /** Another replica runs under this name, or a log has stopped. As always in Node.js, the
-     * process exits unless there is a listener. */
+    /** Another replica runs under this name, a log has stopped, or the option `join` has failed.
+     * The `kind` "EREOPEN" means that a join or a recovery has replaced the machine's data: close
+     * the replica, and create a new one with new states. As always in Node.js, the process exits
+     * unless there is a listener. */
     error: [MeshError];
 }
 
@@ -777,6 +904,9 @@ export class Client extends MeshNode<NodeEvents> {
      * @throws {MeshError | NeverSent} ECONFIG, ENOPEER, ESECURITY
      */
     constructor(peers: null, options: ClientOptions & { dataDir: string });
+    /** Connect with the key of the machine in `cluster.dataDir`, which need not be running yet. The
+     * client follows all changes of the cluster. */
+    constructor(cluster: Cluster, options?: Omit<NodeOptions, "key">);
     /**
      * Get the status of a replica, including the `steps` that it remembers for the message `id`.
      * @throws {Unknown | NeverSent}
@@ -954,7 +1084,27 @@ export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
 export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Message> {
     /** @throws {MeshError} ECONFIG, ENOPEER, EADDRINUSE, ESECURITY, ESYSTEM */
     constructor(peers: PeersSource, name: string, options?: ReplicaOptions);
+    /**
+     * Start a machine of a managed cluster. Blocks for up to a second while the machine asks the
+     * others whether it is still a member. The logs must have no `dataDir`, and no shards.
+     * @param name by default, the name in the directory, or else the host name
+     * @param options.create without `join`, create a cluster of one if the directory has none
+     * @param options.listen without it, a cluster of one cannot be reached, and so cannot invite
+     * @throws {MeshError} EINVAL (the token is mistyped), ECONFIG, EADDRINUSE, ESYSTEM
+     */
+    constructor(
+        cluster: Cluster,
+        name?: string | null,
+        options?: Omit<ReplicaOptions, "key" | "dataDir"> & JoinOptions & { create?: boolean },
+    );
     readonly name: string;
+    /** The operations of a managed cluster. With a peers file, they reject with ECONFIG. */
+    readonly cluster: ClusterOperations;
+    /**
+     * Get the state of this machine in its cluster.
+     * @throws {MeshError} the error of the event "error", if the cluster requires a new replica
+     */
+    clusterState(): ClusterState;
     /** Iterate over the messages that this replica receives. The iteration ends at close(). */
     [Symbol.asyncIterator](): AsyncIterator<Message>;
     /**

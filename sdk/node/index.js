@@ -3,6 +3,7 @@
 export {
     Failed,
     Full,
+    HasData,
     MAYBE_DONE,
     MeshError,
     NeverSent,
@@ -18,6 +19,7 @@ export {
     Unknown,
 } from "./errors.js";
 export { Shards } from "./arguments.js";
+export { Cluster } from "./cluster.js";
 export { Client, Replica, initKeys, newKey, readPeers, shardOf, version } from "./nodes.js";
 export {
     cancelTimer,

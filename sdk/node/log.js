@@ -122,6 +122,7 @@ export class Log {
     #native; // undefined once a shard is dropped
     #leadership; // an AbortController, while this replica leads
 
+    /* `replicaName` is undefined in a managed cluster, where the library chooses the directory. */
     constructor(number, replicaName, given) {
         const options = checkOptions(given, LOG_OPTIONS);
         const { state, log = "", dataDir } = options;
@@ -140,7 +141,9 @@ export class Log {
             );
         this.number = number;
         this.name = log;
-        this.dataDir = dataDir ?? [replicaName, log, "log"].filter(Boolean).join(".");
+        this.dataDir = dataDir;
+        if (replicaName !== undefined)
+            this.dataDir ??= [replicaName, log, "log"].filter(Boolean).join(".");
         this.#options = { ...options, backups: checkBackups(options.backups) };
         this.#state = state;
     }

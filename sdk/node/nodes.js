@@ -14,6 +14,7 @@ import {
     toBytes,
     toPeers,
 } from "./arguments.js";
+import { Cluster, NO_CLUSTER } from "./cluster.js";
 import {
     STATUS,
     errorOf,
@@ -22,6 +23,7 @@ import {
     errorOfRetry,
     errorOfStatus,
     printError,
+    respell,
 } from "./errors.js";
 import { Handle, checkStatus } from "./handle.js";
 import { ENTRY_MAX, LOG_OPTIONS, Log } from "./log.js";
@@ -39,6 +41,7 @@ const REPLICA_OPTIONS = [
     "logs",
     "stopSnapshotTimeout",
 ];
+const MACHINE_OPTIONS = ["create", "join", "advertise", "setAside"];
 const CALL_OPTIONS = ["timeout", "signal"];
 const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
 const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
@@ -48,6 +51,11 @@ const QUERY_OPTIONS = [...READ_OPTIONS, "shardKey", "knownHash"];
 const WATCH_OPTIONS = [...READ_OPTIONS, "shardKey", "refusals"];
 const GRACE_MS = 1000;
 const NO_SNAPSHOT = 0xffffffff; // ZMQNET_NO_SNAPSHOT
+
+/* For services only. With this option, the Replica of a Cluster is opened in another thread, and
+ * must not be used before its promise STARTED has resolved. */
+export const DEFERRED = Symbol("deferred");
+export const STARTED = Symbol("started");
 
 export const version = addon.version;
 
@@ -117,40 +125,49 @@ function settleBackup(indexOrText, status) {
 
 /* ---- what clients and replicas have in common ---- */
 
-/* A node that has yet to start. `name` is undefined for a client. */
-function open(peers, name, options, dataDir) {
-    const { key, via, localReplica, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
-    const asksForPeers = peers === null && name === undefined && dataDir !== undefined;
+/* The addon's options that say where a node's peers and keys are. */
+function placeOf(peers, name, { key, create, join, advertise, setAside }, dataDir) {
+    if (peers instanceof Cluster)
+        return { machineDir: peers.dataDir, create, join, advertise, setAside, key, dataDir };
     const reloads = name !== undefined && typeof peers === "string";
-    return new Handle(asksForPeers ? null : toPeers(peers), {
-        name,
-        via,
-        localReplica,
+    return {
         key: key ?? keyBeside(peers, name ?? "client"),
-        listen,
-        messageMax,
-        stopSnapshotMs: stopSnapshotTimeout === 0 ? NO_SNAPSHOT : stopSnapshotTimeout,
-        logLevel: logLevel === undefined ? LEVELS.length : LEVELS.indexOf(logLevel),
         dataDir,
         // Absolute, since the program may change its directory.
         reloadPeers: reloads ? resolve(peers) : undefined,
         reloadKey: reloads && key !== undefined ? resolve(key) : undefined,
+    };
+}
+
+/* A node that has yet to start. `name` is undefined for a client, and may be in a Cluster. */
+function open(peers, { isReplica, name, dataDir }, options) {
+    const { via, localReplica, listen, messageMax, logLevel, stopSnapshotTimeout } = options;
+    const asksForPeers = peers === null && !isReplica && dataDir !== undefined;
+    return new Handle(asksForPeers || peers instanceof Cluster ? null : toPeers(peers), {
+        ...placeOf(peers, name, options, dataDir),
+        isReplica,
+        isDeferred: options[DEFERRED],
+        name,
+        via,
+        localReplica,
+        listen,
+        messageMax,
+        stopSnapshotMs: stopSnapshotTimeout === 0 ? NO_SNAPSHOT : stopSnapshotTimeout,
+        logLevel: logLevel === undefined ? LEVELS.length : LEVELS.indexOf(logLevel),
     });
 }
 
 class MeshNode extends EventEmitter {
     #handle;
-    #name;
     #key;
     #timeout;
     #logName;
     #logs;
     #healthCalls = new Map(); // those in flight, by their options
 
-    constructor(handle, name, { key, timeout, log }, logs) {
+    constructor(handle, { key, timeout, log }, logs) {
         super();
         this.#handle = handle;
-        this.#name = name;
         this.#key = key === undefined ? undefined : resolve(key);
         this.#timeout = timeout;
         this.#logName = log;
@@ -166,7 +183,7 @@ class MeshNode extends EventEmitter {
                     "error",
                     errorOf(
                         status,
-                        `another process is running as the replica ${name}. Stop this ` +
+                        `another process is running as the replica ${handle.name}. Stop this ` +
                             "process, and give each replica its own name",
                     ),
                 );
@@ -184,7 +201,7 @@ class MeshNode extends EventEmitter {
     async send(message, given) {
         const options = this.#options(given, SEND_OPTIONS);
         for (const name of ["waitAll", "onProgress"])
-            if (options[name] && this.#name === undefined)
+            if (options[name] && this.#handle.name === undefined)
                 throw new TypeError(
                     `\`${name}\` works only at a replica, because a client gets only the ` +
                         "outcomes that are known when the quorum is reached",
@@ -196,7 +213,7 @@ class MeshNode extends EventEmitter {
     }
 
     async ask(name, message, given) {
-        if (name !== null || this.#name !== undefined) checkRequired({ name });
+        if (name !== null || this.#handle.name !== undefined) checkRequired({ name });
         return this.#send(name, message, this.#options(given, ASK_OPTIONS));
     }
 
@@ -218,7 +235,8 @@ class MeshNode extends EventEmitter {
         options.bytes = body.length;
         const retryToken = options.retry?.receipt?.retryToken;
         // The library should refuse a wrong retry or a long entry at once, with the caller's stack.
-        const mayGather = this.#name === undefined && !retryToken && body.length <= ENTRY_MAX;
+        const mayGather =
+            this.#handle.name === undefined && !retryToken && body.length <= ENTRY_MAX;
         const start = (native, call, left) => {
             if (mayGather && this.#handle.gathersAppend())
                 addon.gatherAppend(native, call, left, authority, body, log, shardKey);
@@ -254,7 +272,7 @@ class MeshNode extends EventEmitter {
             throw errorOf(STATUS.ECLOSED, "this client or replica is closed");
         const shardKey = copyKey(options);
         const ask = (more) => this.#query(body, { log: options.log, shardKey, ...more });
-        return new Watch(this.#handle, this.#name !== undefined, ask, options);
+        return new Watch(this.#handle, this.#handle.name !== undefined, ask, options);
     }
 
     #query(body, options) {
@@ -325,7 +343,7 @@ class MeshNode extends EventEmitter {
 
     updatePeers(peers, options) {
         const { force, key = this.#key } = checkOptions(options, ["force", "key"]);
-        const keyPath = key ?? keyBeside(peers, this.#name ?? "client");
+        const keyPath = key ?? keyBeside(peers, this.#handle.name ?? "client");
         addon.updatePeers(this.#handle.native, toPeers(peers), keyPath, force);
     }
 }
@@ -336,8 +354,8 @@ export class Client extends MeshNode {
 
     constructor(peers, given) {
         const options = checkOptions(given, CLIENT_OPTIONS);
-        const handle = open(peers, undefined, options, options.dataDir);
-        super(handle, undefined, options, []);
+        const handle = open(peers, { isReplica: false, dataDir: options.dataDir }, options);
+        super(handle, options, []);
         this.#handle = handle;
         this.#timeout = options.timeout;
         try {
@@ -385,25 +403,37 @@ export class Replica extends MeshNode {
     #inbox = new Inbox();
 
     constructor(peers, name, given) {
-        checkRequired({ name });
-        const options = checkOptions(given, [...REPLICA_OPTIONS, ...LOG_OPTIONS]);
-        const logs = logsOf(name, options);
+        const isManaged = peers instanceof Cluster;
+        if (isManaged) name ??= undefined;
+        if (!isManaged || name !== undefined) checkRequired({ name });
+        const ofMachine = isManaged ? MACHINE_OPTIONS : [];
+        const options = checkOptions(given, [...REPLICA_OPTIONS, ...ofMachine, ...LOG_OPTIONS]);
+        const logs = logsOf(isManaged ? undefined : name, options);
         options.logLevel ??= "info";
         if (options.state || logs.length === 1) options.log ??= logs[0].name;
-        const handle = open(peers, name, options, logs[0]?.dataDir);
-        super(handle, name, options, logs);
-        this.name = name;
+        const handle = open(peers, { isReplica: true, name, dataDir: logs[0]?.dataDir }, options);
+        super(handle, options, logs);
+        this.cluster = isManaged ? peers : NO_CLUSTER;
         this.#handle = handle;
         this.#timeout = options.timeout;
         this.#logName = options.log;
         this.#logs = logs;
         this.#addHandlers();
-        try {
-            this.#start(options);
-        } catch (error) {
+        const fail = (error) => {
             handle.destroy(); // the program may try again, and needs the ports and the directory
             throw error;
+        };
+        try {
+            if (handle.opened)
+                this[STARTED] = handle.opened.then(() => this.#start(options)).catch(fail);
+            else this.#start(options);
+        } catch (error) {
+            fail(error);
         }
+    }
+
+    clusterState() {
+        return addon.checkCluster(this.#handle.native);
     }
 
     #addHandlers() {
@@ -430,6 +460,7 @@ export class Replica extends MeshNode {
             if (leadership) this.emit("leadership", leadership);
             return { code: 0 };
         };
+        handlers.end = (_, text, status) => this.emit("error", errorOf(status, respell(text)));
         handlers.logEvent = (_, event) => {
             const isHeard = this.emit("logEvent", event);
             if (event.fatal) this.emit("error", errorOf(STATUS.ECLOSED, event.text));
@@ -440,6 +471,7 @@ export class Replica extends MeshNode {
 
     #start({ channels = [], http, httpToken }) {
         const { native } = this.#handle;
+        this.name = this.#handle.name;
         for (const channel of channels) addon.openChannel(native, channel);
         for (const log of this.#logs) log.open(native);
         const appendedTo = this.#logs.find(({ name }) => name === this.#logName);

@@ -12,7 +12,7 @@ import { callsOf } from "./handle.js";
 const HOLD_MS = 30000; // the timeout of each blocking query
 const RETRY_MS = 500;
 
-const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT"];
+const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT", "ECLUSTER"];
 export const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
 const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT"];
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The functions that JavaScript calls, each with its arguments. They throw the library's errors.
- * `peers` is a path, or a Buffer with JSON. `log` is the number of a log of this replica. A
+ * `peers` is a path, a Buffer with JSON, or null. `log` is the number of a log of this replica. A
  * function with `call` returns at once, and handlers.completed(call, value, status) follows.
  */
 #ifndef ZN_ADDON_ADDON_H
@@ -11,20 +11,22 @@
 
 #define ADDON_FUNCTIONS(X)                                                                         \
     /* node.c */                                                                                   \
-    X(read_peers, readPeers)     /* peers, logName */                                              \
-    X(init_keys, initKeys)       /* peersPath, dir */                                              \
-    X(new_key, newKey)           /* path */                                                        \
-    X(open, open)                /* peers, options, handlers */                                    \
-    X(open_channel, openChannel) /* handle, channel */                                             \
-    X(start, start)              /* handle */                                                      \
-    X(peers, peers)              /* handle, logName */                                             \
-    X(update_peers, updatePeers) /* handle, peers, key, force */                                   \
-    X(answer, answer)            /* handle, token, code, reply */                                  \
-    X(open_http, openHttp)       /* handle, log, address, tokenFile */                             \
-    X(http_ready, httpReady)     /* handle, ready */                                               \
-    X(http_number, httpNumber)   /* handle, name, help, value */                                   \
-    X(http_metrics, httpMetrics) /* handle, a Buffer that ends with NUL */                         \
-    X(http_log, httpLog)         /* handle, level, id, text */                                     \
+    X(read_peers, readPeers)       /* peers, logName */                                            \
+    X(init_keys, initKeys)         /* peersPath, dir */                                            \
+    X(new_key, newKey)             /* path */                                                      \
+    X(open, open)                  /* peers, options, handlers */                                  \
+    X(node_name, nodeName)         /* handle */                                                    \
+    X(check_cluster, checkCluster) /* handle */                                                    \
+    X(open_channel, openChannel)   /* handle, channel */                                           \
+    X(start, start)                /* handle */                                                    \
+    X(peers, peers)                /* handle, logName */                                           \
+    X(update_peers, updatePeers)   /* handle, peers, key, force */                                 \
+    X(answer, answer)              /* handle, token, code, reply */                                \
+    X(open_http, openHttp)         /* handle, log, address, tokenFile */                           \
+    X(http_ready, httpReady)       /* handle, ready */                                             \
+    X(http_number, httpNumber)     /* handle, name, help, value */                                 \
+    X(http_metrics, httpMetrics)   /* handle, a Buffer that ends with NUL */                       \
+    X(http_log, httpLog)           /* handle, level, id, text */                                   \
     /* log.c */                                                                                    \
     X(open_log, openLog)         /* handle, log, options */                                        \
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
@@ -85,7 +87,8 @@
     X(find_settings, findSettings)        /* services, options, variables */                       \
     X(find_log_defaults, findLogDefaults) /* variables */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
-    X(make_solo_peers, makeSoloPeers)     /* directory, needsPort */                               \
+    /* cluster.c; done(status, the result or the text of the error) follows */                     \
+    X(operate, operate) /* operation, values, done */                                              \
     /* locks.c */                                                                                  \
     X(set_lock, setLock)   /* fd, byte, kind */                                                    \
     X(is_locked, isLocked) /* fd, byte */                                                          \
@@ -95,8 +98,9 @@
     X(new_watchdog, newWatchdog)                                                                   \
     X(run_watched, runWatched) /* watchdog, run, interruptMs, fatalMs */                           \
     /* jobs.c */                                                                                   \
-    X(reload, reload)                          /* handle, call, options, peer */                   \
-    X(health, health)                          /* handle, call, timeout, logName */                \
+    X(open_later, openLater) /* handle, call, options; after open() with `isDeferred` */           \
+    X(reload, reload)        /* handle, call, options, peer */                                     \
+    X(health, health)        /* handle, call, timeout, logName */                                  \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \
     X(stop, stop)                              /* handle, call, grace */                           \
     X(close, close)                            /* handle, call */

@@ -8,6 +8,7 @@
 
 #include "addon.h"
 #include "calls.h"
+#include "node.h"
 #include "structs.h"
 
 struct job {
@@ -17,6 +18,7 @@ struct job {
     uint32_t ms; /* a timeout, or the grace */
     bool force;
     zmqnet_raft *raft;
+    struct opening *opening;
     char peer[PATH_MAX]; /* "": this node */
     bool has_log;
     char log[PATH_MAX];
@@ -47,6 +49,40 @@ static int start(const struct call *call, const struct job *prepared)
     }
     handle->has_job = true;
     return 0;
+}
+
+static napi_value failure_to_js(napi_env env, const void *data)
+{
+    const struct opening *opening = data;
+    return js_text(env, opening->diag.text);
+}
+
+static void open_node(const struct job *job)
+{
+    struct event *completion = job->completion;
+    completion->status = opening_run(job->opening, NULL);
+    completion->data = job->opening;
+    completion->to_js = failure_to_js;
+    completion->free_data = opening_free;
+    event_post(completion);
+}
+
+/* The handle has no node until the completion, so JavaScript must not use it meanwhile. */
+napi_value addon_open_later(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    const struct job job = {
+        .run = open_node,
+        .opening = opening_new(call.handle, call.arguments.at[2]),
+    };
+    if (!job.opening)
+        return call_started(&call, ZMQNET_ENOMEM);
+    int rc = start(&call, &job);
+    if (rc != 0)
+        opening_free(job.opening);
+    return call_started(&call, rc);
 }
 
 static void reload(const struct job *job)

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /* Peers and keys; opening a node, and what its loop reports; its HTTP server. */
+#include "node.h"
+
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "addon.h"
-#include "handle.h"
 #include "mesh/api/update.h"
 #include "structs.h"
 
@@ -145,6 +147,21 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
     return zn_reload_files(node, force, diag, handle->peers_path, handle->key_path);
 }
 
+static napi_value text_to_js(napi_env env, const void *text) { return js_text(env, text); }
+
+static void on_end(const struct zmqnet_diag *why, void *arg)
+{
+    struct handle *handle = arg;
+    size_t text_bytes = strlen(why->text) + 1;
+    struct event *event = event_new(&handle->mailbox, "end", 0, NULL, text_bytes);
+    if (!event)
+        return;
+    event->status = why->code;
+    event->to_js = text_to_js;
+    event->data = memcpy(event->extra, why->text, text_bytes);
+    event_post(event);
+}
+
 /* ---- a node ---- */
 
 /* Copies a string, if the value is one. Returns false if memory is short. */
@@ -155,20 +172,27 @@ static bool keep_text(napi_env env, napi_value value, char **copy)
     return !text || *copy;
 }
 
-static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_value given,
-                     struct zmqnet_diag *diag)
+struct opening *opening_new(struct handle *handle, napi_value given)
 {
     napi_env env = handle->mailbox.env;
-    if (!keep_text(env, js_get(env, given, "reloadPeers"), &handle->peers_path) ||
-        !keep_text(env, js_get(env, given, "reloadKey"), &handle->key_path))
-        return ZMQNET_ENOMEM;
+    struct opening *o = calloc(1, sizeof *o);
+    if (!o || !keep_text(env, js_get(env, given, "reloadPeers"), &handle->peers_path) ||
+        !keep_text(env, js_get(env, given, "reloadKey"), &handle->key_path)) {
+        free(o);
+        return NULL;
+    }
     handle->channels[0] = (struct channel){handle, 0};
-    struct zmqnet_options options = {
-        .name = JS_TO_TEXT(env, js_get(env, given, "name")),
-        .via = JS_TO_TEXT(env, js_get(env, given, "via")),
-        .key = JS_TO_TEXT(env, js_get(env, given, "key")),
-        .local_replica = JS_TO_TEXT(env, js_get(env, given, "localReplica")),
-        .listen = JS_TO_TEXT(env, js_get(env, given, "listen")),
+    o->handle = handle;
+    o->is_replica = js_to_bool(env, js_get(env, given, "isReplica"));
+    o->data_dir = js_to_text(env, js_get(env, given, "dataDir"), o->texts.data_dir);
+    o->options = (struct zmqnet_options){
+        .name = js_to_text(env, js_get(env, given, "name"), o->texts.name),
+        .via = js_to_text(env, js_get(env, given, "via"), o->texts.via),
+        .key = js_to_text(env, js_get(env, given, "key"), o->texts.key),
+        .data_dir = o->is_replica ? NULL : o->data_dir,
+        .local_replica =
+            js_to_text(env, js_get(env, given, "localReplica"), o->texts.local_replica),
+        .listen = js_to_text(env, js_get(env, given, "listen"), o->texts.listen),
         .message_max = js_to_uint32(env, js_get(env, given, "messageMax")),
         .stop_snapshot_ms = js_to_uint32(env, js_get(env, given, "stopSnapshotMs")),
         .handler = on_message,
@@ -181,9 +205,37 @@ static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_valu
         .on_reload = handle->peers_path ? on_reload : NULL,
         .reload_arg = handle,
     };
-    const char *data_dir = JS_TO_TEXT(env, js_get(env, given, "dataDir"));
-    options.data_dir = options.name ? NULL : data_dir;
-    return zmqnet_raft_open_node(&handle->node, peers, &options, data_dir, diag);
+    o->cluster = (struct zmqnet_cluster_options){
+        .dir = js_to_text(env, js_get(env, given, "machineDir"), o->texts.dir),
+        .create = js_to_bool(env, js_get(env, given, "create")),
+        .join = js_to_text(env, js_get(env, given, "join"), o->texts.join),
+        .set_aside = js_to_bool(env, js_get(env, given, "setAside")),
+        .advertise = js_to_text(env, js_get(env, given, "advertise"), o->texts.advertise),
+        .on_end = on_end,
+        .arg = handle,
+    };
+    return o;
+}
+
+int opening_run(struct opening *o, const zmqnet_peers *peers)
+{
+    zmqnet_node *node = NULL;
+    int rc;
+    if (!o->cluster.dir)
+        rc = zmqnet_raft_open_node(&node, peers, &o->options, o->data_dir, &o->diag);
+    else if (o->is_replica)
+        rc = zmqnet_cluster_open(&node, &o->cluster, &o->options, &o->diag);
+    else
+        rc = zmqnet_cluster_connect(&node, o->cluster.dir, &o->options, &o->diag);
+    o->handle->node = node;
+    o->handle->batches.node = node;
+    return rc;
+}
+
+void opening_free(void *opening)
+{
+    sodium_memzero(opening, sizeof(struct opening)); /* it may contain a token */
+    free(opening);
 }
 
 napi_value addon_open(napi_env env, napi_callback_info info)
@@ -191,21 +243,47 @@ napi_value addon_open(napi_env env, napi_callback_info info)
     struct js_arguments arguments = js_arguments(env, info);
     struct handle *handle;
     napi_value value = handle_new(env, arguments.at[2], &handle);
-    if (!value)
-        return NULL;
-    struct zmqnet_diag diag = {0};
+    if (!value || js_to_bool(env, js_get(env, arguments.at[1], "isDeferred")))
+        return value;
+    struct opening *opening = opening_new(handle, arguments.at[1]);
+    if (!opening) {
+        handle_destroy(handle);
+        return js_check(env, ZMQNET_ENOMEM, NULL);
+    }
     zmqnet_peers *peers = NULL;
     napi_valuetype source;
     bool has_peers = napi_typeof(env, arguments.at[0], &source) != napi_ok || source != napi_null;
-    int rc = has_peers ? load_peers(env, arguments.at[0], &peers, &diag, 1, NULL) : 0;
+    int rc = has_peers ? load_peers(env, arguments.at[0], &peers, &opening->diag, 1, NULL) : 0;
     if (rc == 0)
-        rc = open_node(handle, peers, arguments.at[1], &diag);
+        rc = opening_run(opening, peers);
     zmqnet_peers_free(&peers);
-    handle->batches.node = handle->node;
-    if (rc == 0)
-        return value;
-    handle_destroy(handle);
-    return js_check(env, rc, diag.text);
+    if (rc != 0) {
+        handle_destroy(handle);
+        value = js_check(env, rc, opening->diag.text);
+    }
+    opening_free(opening);
+    return value;
+}
+
+napi_value addon_node_name(napi_env env, napi_callback_info info)
+{
+    struct handle *handle = handle_of(env, js_arguments(env, info).at[0]);
+    return handle ? js_text(env, zmqnet_node_name(handle->node)) : NULL;
+}
+
+/* Returns the name of the machine's state. */
+napi_value addon_check_cluster(napi_env env, napi_callback_info info)
+{
+#define STATE_TEXT(name, value, text) [value] = text,
+    static const char *const texts[] = {ZMQNET_CLUSTER_STATES(STATE_TEXT)};
+#undef STATE_TEXT
+    struct handle *handle = handle_of(env, js_arguments(env, info).at[0]);
+    if (!handle)
+        return NULL;
+    enum zmqnet_cluster_state state = ZMQNET_CLUSTER_UNMANAGED;
+    struct zmqnet_diag diag = {0};
+    int rc = zmqnet_cluster_check(handle->node, &state, &diag);
+    return rc == 0 ? js_text(env, texts[state]) : js_check(env, rc, diag.text);
 }
 
 napi_value addon_open_channel(napi_env env, napi_callback_info info)

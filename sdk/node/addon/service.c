@@ -56,6 +56,9 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
         .listen = JS_TO_TEXT(env, js_get(env, options, "listen")),
         .http = JS_TO_TEXT(env, js_get(env, options, "http")),
         .http_token = JS_TO_TEXT(env, js_get(env, options, "httpToken")),
+        .join = JS_TO_TEXT(env, js_get(env, options, "join")),
+        .advertise = JS_TO_TEXT(env, js_get(env, options, "advertise")),
+        .set_aside = js_to_bool(env, js_get(env, options, "setAside")),
         .is_client = js_to_bool(env, js_get(env, options, "isClient")),
         .services = &services,
     };
@@ -73,7 +76,10 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
     js_set(env, settings, "listen", text_or_undefined(env, found.listen));
     js_set(env, settings, "http", text_or_undefined(env, found.http));
     js_set(env, settings, "httpToken", text_or_undefined(env, found.http_token));
-    js_set(env, settings, "isSolo", js_bool(env, found.is_solo));
+    js_set(env, settings, "isManaged", js_bool(env, found.is_managed));
+    js_set(env, settings, "join", text_or_undefined(env, found.join));
+    js_set(env, settings, "advertise", text_or_undefined(env, found.advertise));
+    js_set(env, settings, "setAside", js_bool(env, found.set_aside));
     js_set(env, settings, "ignoresPeers", js_bool(env, found.ignores_peers));
     js_set(env, settings, "usesSocket", js_bool(env, found.uses_socket));
     js_set(env, settings, "asksForPeers", js_bool(env, found.asks_for_peers));
@@ -115,15 +121,5 @@ napi_value addon_check_directory(napi_env env, napi_callback_info info)
     int rc = dir ? to_names(env, arguments.at[1], &services, &diag) : ZMQNET_EINVAL;
     if (rc == 0)
         rc = zn_service_check_directory(dir, &services, &diag);
-    return js_check(env, rc, diag.text);
-}
-
-napi_value addon_make_solo_peers(napi_env env, napi_callback_info info)
-{
-    struct js_arguments arguments = js_arguments(env, info);
-    struct zmqnet_diag diag = {0};
-    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
-    bool needs_port = js_to_bool(env, arguments.at[1]);
-    int rc = dir ? zn_service_make_solo_peers(dir, needs_port, &diag) : ZMQNET_EINVAL;
     return js_check(env, rc, diag.text);
 }

@@ -425,6 +425,8 @@ napi_value js_status(napi_env env, const zmqnet_status *status)
     js_set(env, o, "logs", logs);
     js_set(env, o, "steps", steps);
     js_set(env, o, "stepsAgeUs", js_count(env, status->steps_age_us));
+    js_set(env, o, "clusterProblemCode", js_count(env, status->cluster_problem_code));
+    js_set(env, o, "clusterProblem", js_text(env, status->cluster_problem));
     return o;
 }
 

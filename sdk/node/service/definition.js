@@ -42,6 +42,7 @@ const RESERVED = [
     "isReplica",
     "client",
     "operator",
+    "cluster",
     "health",
     "whileLeading",
     "close",

@@ -18,7 +18,9 @@
  *     workers.lock   the locks
  *     claim.json     rule 2: the latest code, and the replica and services that it has opened
  *     replica.json   the code of the replica when it was last ready, and the schemas that it ran on
- *     peers.json     without a peers file of the program: that of the one replica, beside keys/
+ *     machine.json   in a managed cluster: the name under which the replica was last started
+ *
+ * In a managed cluster, the library keeps the machine's key and the list of members there too.
  */
 import cluster from "node:cluster";
 import * as fs from "node:fs";
@@ -41,10 +43,13 @@ export const SEVERAL =
 const REPLICA = 0;
 const READY = 1; // it serves, and replica.json is its own
 const OPEN = 2; // shared by all who have the directory open
-const SET_UP = 4; // for a moment, while claim.json or peers.json is written
+const SET_UP = 4; // for a moment, while claim.json is written
 const MAIN_THREADS = 5; // shared by those that are eligible
 const CODES = 2 ** 32; // plus the beginning of a hash: shared by the processes with that code
 const PARENTS = 2 ** 49; // plus a pid and its namespace: shared by the eligible workers of that pid
+
+/* The name is "" if the library chooses it, as it can in a managed cluster. */
+export const titleOf = (replica) => (replica ? `the replica ${replica}` : "the replica");
 
 const byteOf = (hash) => CODES + parseInt(hash.slice(0, 12), 16);
 
@@ -115,8 +120,8 @@ export class Election {
                 : "Give each replica its own `dataDir`, or stop the other program";
         throw errorOf(
             STATUS.ECONFIG,
-            `${this.#directory} is in use for the replica ${owner} of ${opened.join(", ")}, so ` +
-                `it cannot serve the replica ${replica} of ${services.join(", ")}. ${remedy}`,
+            `${this.#directory} is in use for ${titleOf(owner)} of ${opened.join(", ")}, so ` +
+                `it cannot serve ${titleOf(replica)} of ${services.join(", ")}. ${remedy}`,
         );
     }
 
@@ -190,6 +195,14 @@ export class Election {
         return this.#hasWon;
     }
 
+    publishName(name) {
+        this.#write("machine.json", name);
+    }
+
+    get publishedName() {
+        return this.#read("machine.json");
+    }
+
     /* The replica in this process is ready. `schemas` are those of the services that it executes,
      * by their names. */
     announce(schemas) {
@@ -233,13 +246,6 @@ export class Election {
 
     schemaOfPredecessor(service) {
         return own(this.#schemasOfPredecessor(), service);
-    }
-
-    /* ---- a replica without a peers file ---- */
-
-    /* Unless they exist. `needsPort`: the replica is about to listen. */
-    makePeers({ needsPort }) {
-        return this.#setUp(() => addon.makeSoloPeers(this.#directory, needsPort));
     }
 
     /* ---- files ---- */

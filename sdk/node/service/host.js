@@ -11,11 +11,12 @@ import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { addon } from "../addon.cjs";
+import { Cluster } from "../cluster.js";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
-import { explain, reword } from "../explain.js";
+import { explain } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { isOutage } from "../watch.js";
-import { Election, SEVERAL, servicesIn } from "./election.js";
+import { Election, SEVERAL, servicesIn, titleOf } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
 import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
 import { merge } from "./schema.js";
@@ -30,7 +31,6 @@ const RESTART_MS = 10000; // how long a client without a peers file waits for th
 const HEALTH_MS = 1000; // between two health reports during that wait
 const START_MS = 2000; // for which health() waits until this process has started its replica
 const REMEDIES_MAX = 3; // in one log line
-const WHY_SOLO = "Without `name` or ZMQNET_NAME, a replica is called solo";
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
 
@@ -50,6 +50,7 @@ export class Host {
     #health; // the last report during the wait
     #failure; // of a startup that open() has not waited for
     #peersStamp;
+    #token; // of the option `join`, until it is no longer needed
     /* Of whileLeading(): { program, job, leadership, done }, the last two of its latest run. */
     #jobs = [];
     #closing = new AbortController();
@@ -62,6 +63,7 @@ export class Host {
         this.#name = services.map(({ definition }) => definition.name).join(", ");
         this.#programs = services.map(({ program }) => program);
         this.#settings = settings;
+        this.#token = settings.join;
         for (const service of services) {
             service.whyNoReplica = () => this.#election?.whyNot;
             if (!settings.waits) service.mustWait = (isLate) => this.#mustWait(isLate);
@@ -70,6 +72,10 @@ export class Host {
 
     get isReplica() {
         return this.#replica !== undefined;
+    }
+
+    get isClosed() {
+        return this.#closing.signal.aborted;
     }
 
     async open() {
@@ -84,14 +90,18 @@ export class Host {
         this.#running = this.#run();
     }
 
-    /* Of one service, or of all. The replica is asked if it runs here, because only the replica can
-     * report on itself after it was removed from the peers file. */
-    async health(log, timeout) {
-        // Right after `wait: false`, a report would call for a person to start the replica.
-        const until = performance.now() + (timeout ?? START_MS);
+    /* Right after `wait: false`, this process may be about to start the replica. */
+    async awaitStart(timeout = START_MS) {
+        const until = performance.now() + timeout;
         while (this.#election && !this.#hasCompeted && !this.#failure && performance.now() < until)
             await pause(OPENING_POLL_MS);
         if (this.#failure) throw this.#failure;
+    }
+
+    /* Of one service, or of all. The replica is asked if it runs here, because only the replica can
+     * report on itself after it was removed from the peers file. */
+    async health(log, timeout) {
+        await this.awaitStart(timeout); // or the report would ask a person to start the replica
         // The replica fails only if it is just stopping.
         const own = await this.#replica?.health({ log, timeout }).catch(() => undefined);
         return own ?? this.#services[0].client.health({ log, timeout });
@@ -109,8 +119,9 @@ export class Host {
      * report decides, because a worker that does not run the replica has no other source. */
     #forwardsCalls() {
         if (!this.#health || this.#health.verdict === "unavailable") return false;
+        const name = this.#settings.isManaged ? this.#election?.publishedName : this.#settings.name;
         return this.#health.problems.some(
-            ({ code, machine }) => code === "migration_failed" && machine === this.#settings.name,
+            ({ code, machine }) => code === "migration_failed" && machine === name,
         );
     }
 
@@ -140,25 +151,18 @@ export class Host {
     }
 
     async #enter() {
-        const { peers, name, directory, isSolo, isCandidate, asksForPeers } = this.#settings;
+        const { peers, name, directory, isManaged, isCandidate, asksForPeers } = this.#settings;
         // The removal of an unlisted member may need its vote. Only the log knows its members.
         const mayBeMember = isCandidate && servicesIn(directory).length > 0;
         // Before anything is created.
-        if (!isSolo && !asksForPeers && !mayBeMember) checkListed(peers, name);
+        if (!isManaged && !asksForPeers && !mayBeMember) checkListed(peers, name);
         if (isCandidate) this.#checkNeighbours();
-        if (isSolo || isCandidate) {
-            addon.checkDirectory(directory, this.#programs);
-            this.#election = new Election(directory, codeOf(this.#services));
-        }
-        if (isSolo) await this.#election.makePeers({ needsPort: false });
+        if (isManaged || isCandidate) addon.checkDirectory(directory, this.#programs);
+        if (isCandidate) this.#election = new Election(directory, codeOf(this.#services));
         this.#peersStamp = stampOf(peers);
         for (const service of this.#services)
             service.client = await connect(this.#settings, service.program);
-        if (!isCandidate) {
-            this.#election?.leave();
-            this.#election = undefined;
-            return;
-        }
+        if (!isCandidate) return;
         // Refuse a definition before it takes the replica away from a running release. The replica
         // checks again, because this copy of the schema may be out of date.
         for (const { definition, program } of this.#services) {
@@ -166,7 +170,7 @@ export class Host {
             if (last?.version === definition.version) merge(definition, last);
             else if (last?.version > definition.version) throw outdated(definition, last.version);
         }
-        await this.#election.enter(name, this.#programs);
+        await this.#election.enter(name ?? "", this.#programs);
         this.#checkNeighbours(); // another open() may have entered meanwhile
         candidates.add(this);
     }
@@ -177,7 +181,7 @@ export class Host {
         for (const other of candidates) {
             if (other.#settings.peers !== peers || other.#settings.name !== name) continue;
             if (other.#programs.some((program) => this.#programs.includes(program))) continue;
-            const text = `this process has already opened ${other.#name} as the replica ${name}`;
+            const text = `this process has already opened ${other.#name} as ${titleOf(name)}`;
             throw errorOf(STATUS.ECONFIG, `${text} of ${peers}. ${SEVERAL}`);
         }
     }
@@ -234,10 +238,11 @@ export class Host {
         else if (!this.#isReady) await this.#askService();
     }
 
-    /* `zmqnet reload` reaches only replicas. */
+    /* `zmqnet reload` reaches only replicas. A client of a managed cluster needs no help. */
     #followPeers() {
+        if (this.#settings.isManaged || this.#settings.asksForPeers) return;
         const stamp = stampOf(this.#settings.peers);
-        if (stamp === this.#peersStamp || this.#settings.asksForPeers) return;
+        if (stamp === this.#peersStamp) return;
         this.#peersStamp = stamp;
         try {
             for (const { client } of this.#services)
@@ -258,6 +263,9 @@ export class Host {
             const { peers } = this.#settings;
             const detail = isOutage(error) ? "" : `: ${error.message}`;
             this.#waitsFor = `this process is only a client of ${peers}${detail}`;
+            // As in #tend().
+            const isFenced = this.#health?.problems.some(({ code }) => code === "fenced");
+            this.#isReady = Boolean(this.#settings.isManaged && isFenced);
         }
     }
 
@@ -292,28 +300,42 @@ export class Host {
     }
 
     async #startReplica() {
-        if (this.#settings.isSolo) {
-            await this.#election.makePeers({ needsPort: true });
-            this.#followPeers();
-        }
+        const { peers, isManaged } = this.#settings;
+        // A join may have renamed the machine since open() has checked its name.
+        const name = isManaged && this.#isReady ? undefined : this.#settings.name;
+        const settings = { ...this.#settings, name, token: this.#token };
         try {
-            this.#replica = new RunningReplica(this.#services, this.#settings);
+            this.#replica = await RunningReplica.start(this.#services, settings);
         } catch (error) {
-            const { peers, name, isSolo } = this.#settings;
-            if (error.status === STATUS.ENOPEER) checkListed(peers, name);
-            if (isSolo && error.status === STATUS.ECONFIG)
-                reword(error, `${error.message}. ${WHY_SOLO}`);
+            if (!isManaged && error.status === STATUS.ENOPEER) checkListed(peers, name);
+            if (error.status === STATUS.EINVAL) this.#token = undefined; // it may be mistyped
             throw error;
         }
+        if (isManaged) this.#election.publishName(this.#replica.name);
+    }
+
+    /* After a join or a recovery. This process stays elected. */
+    async #reopen() {
+        await this.#stopReplica();
+        if (!this.#closing.signal.aborted) await this.#startReplica();
     }
 
     async #tend(replica) {
-        await replica.tend();
+        try {
+            await replica.tend();
+        } catch (error) {
+            if (error.status === STATUS.EREOPEN) return this.#reopen();
+            // After a takeover, the service must keep running even if this worker's token is bad.
+            this.#token = undefined;
+            throw error;
+        }
+        if (replica.state === "member") this.#token = undefined;
         // Unless an older worker takes it back, the replica stays, because its vote may be needed.
         if (!this.#isReady && replica.obstacle && this.#election.hasPredecessor)
             throw replica.obstacle;
         this.#waitsFor = replica.waitsFor;
-        if (!replica.isReady) return;
+        // On a fenced machine, the program must be able to show the problem, and to call join().
+        if (!replica.isReady && replica.state !== "fenced") return;
         this.#election.announce(replica.schemas);
         this.#isReady = true;
 
@@ -325,11 +347,15 @@ export class Host {
         }
     }
 
-    async #resign() {
+    async #stopReplica() {
         const replica = this.#replica;
         this.#replica = undefined;
         this.#election?.withdraw();
         await replica?.stop().catch((error) => printError(error.message));
+    }
+
+    async #resign() {
+        await this.#stopReplica();
         this.#election?.resign();
     }
 
@@ -343,7 +369,9 @@ export class Host {
 /* Opens a client. With `usesSocket`, it reaches the replica `name` through the socket in the
  * directory. With `asksForPeers`, all calls go through that socket, and the replica there supplies
  * the peers file. It throws NeverSent if that replica does not start in time. */
-export async function connect({ peers, name, keyFile, directory, usesSocket, asksForPeers }, log) {
+export async function connect(settings, log) {
+    const { peers, name, keyFile, directory, isManaged, usesSocket, asksForPeers } = settings;
+    if (isManaged && !asksForPeers) return new Client(new Cluster(directory), { log });
     const local = usesSocket ? { dataDir: directory, localReplica: name } : {};
     if (!asksForPeers) return new Client(peers, { key: keyFile, log, ...local });
     for (const deadline = performance.now() + RESTART_MS; ; await pause(POLL_MS)) {

@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: MIT
 /// <reference types="node" />
-import { BackupSchedule, Client, Health, Leadership, MeshError } from "../index.js";
+import {
+    BackupSchedule,
+    Client,
+    ClusterOperations,
+    Health,
+    JoinOptions,
+    Leadership,
+    MeshError,
+} from "../index.js";
 
 /* ---- defining a service ---- */
 
@@ -611,12 +619,15 @@ export function index<K, Row, const Fields extends readonly (Path<Row> | `-${Pat
 
 /* ---- running and calling it ---- */
 
-/** The options of {@link open}. `$NAME` stands for an environment variable. */
-export interface OpenOptions {
+/** The options of {@link open}. `$NAME` stands for an environment variable. The defaults of `join`,
+ * `setAside` and `advertise` are `$ZMQNET_JOIN`, `$ZMQNET_SET_ASIDE` and `$ZMQNET_ADVERTISE`. */
+export interface OpenOptions extends JoinOptions {
     /** The path of the peers file. The default is `$ZMQNET_PEERS`, then `$PEERS_PATH`, and then
-     * `peers.json` if a replica name is given. */
+     * `peers.json` if that file exists and a replica name is given. A client may pass a file from
+     * `cluster.grant()`. Without a peers file, this is a machine of a managed cluster. */
     peers?: string;
-    /** The name of the replica to run, from the peers file. The default is `$ZMQNET_NAME`. */
+    /** The name of the replica to run, from the peers file. The default is `$ZMQNET_NAME`. In a
+     * managed cluster, it is otherwise the stored name, or else the host name. */
     name?: string;
     /** The data directory. The default is `$ZMQNET_DATA`, or else `shop.data` for a service named
      * "Shop". All workers of a replica share the directory, and each replica needs its own. */
@@ -625,7 +636,7 @@ export interface OpenOptions {
      * beside the peers file. Without a replica name, that file is `keys/client.key`. */
     keyFile?: string;
     /** If false, this process is only a client, and never runs the replica. Without `peers`, it
-     * calls the sole replica in `dataDir`, or else the replicas in `./peers.json`. */
+     * calls the machine in `dataDir`, or else the replicas in `./peers.json`. */
     replica?: boolean;
     /** The timeout of each call including its retries, in whole milliseconds from 1 to 300000. The
      * default is 10000. */
@@ -634,7 +645,7 @@ export interface OpenOptions {
      * waits indefinitely. */
     readyTimeout?: number;
     /** The "ADDRESS[:PORT]" to listen on. The default is `$ZMQNET_LISTEN`, or else the address in
-     * the peers file. */
+     * the peers file. The sole machine of a managed cluster needs it to invite other machines. */
     listen?: string;
     /** The "ADDRESS:PORT" for the status page, health checks and metrics. The default is
      * `$ZMQNET_HTTP`. */
@@ -756,6 +767,9 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods>
     readonly client: Client;
     /** Lists, retries and discards timers and tasks, and resets the clock. */
     readonly operator: Operator;
+    /** Invites, joins and removes machines, grants access, and recovers. Any worker may use it. If
+     * the service was opened with a peers file, the operations reject with ECONFIG. */
+    readonly cluster: ClusterOperations;
     /**
      * Get the health of the service: a verdict, the machines, and the problems. Any worker may call
      * this method, also before the service is ready, and without a majority.
@@ -792,8 +806,9 @@ export type Service<D> =
  *
  * | given | this process is |
  * |---|---|
- * | nothing | a worker of a sole replica on a free loopback port, with keys of its own |
- * | `name` | a worker of that replica of the peers file |
+ * | no peers file | a worker of a machine in a managed cluster, which at first is alone |
+ * | `join` | a worker of a machine that joins the cluster of that token |
+ * | `name` and a peers file | a worker of that replica of the peers file |
  * | only `peers`, or `replica: false` | a client |
  *
  * Among the workers that share a `dataDir`, one runs the replica, and another takes over when that
@@ -803,9 +818,12 @@ export type Service<D> =
  * A worker keeps its process running until `close()`, and may be killed at any time. If the replica
  * fails later, the failure is logged, and the workers restart the replica.
  *
+ * On a machine that its cluster has fenced, `open` resolves although all calls fail, so that the
+ * program can show `health()` and call `cluster.join()`.
+ *
  * @throws {MeshError} if the peers file is missing, the port is in use, the data directory belongs
  * to another replica or service, this release would misread the stored data, or `readyTimeout`
- * expires
+ * expires. If `join` fails, `open` rejects with the errors of `cluster.join()`
  */
 export function open<Commands extends Methods, Queries extends Methods>(
     definition: Definition<Commands, Queries>,

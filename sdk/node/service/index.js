@@ -12,6 +12,7 @@
  *     reports       sql() and exportData(), which run the command
  *     calls         commands, queries and watches, with their retries
  *     operator      `service.operator`, and how it shows timers and tasks
+ *     cluster       `service.cluster`
  *     host          runs the replica while this worker is elected; the leader's jobs
  *     election      which worker that is: the locks and files in the service's directory
  *     replica       the running replica: its transactional logs, and how their rollouts stand

@@ -11,6 +11,7 @@ import {
 } from "../arguments.js";
 import { printError } from "../errors.js";
 import { makeCaller, operatorOf } from "./calls.js";
+import { clusterOf } from "./cluster.js";
 import { Definition } from "./definition.js";
 import { Host } from "./host.js";
 import { watchImports } from "./importing.js";
@@ -29,6 +30,9 @@ const OPTIONS = [
     "readyTimeout",
     "runTimeout",
     "listen",
+    "join",
+    "advertise",
+    "setAside",
     "http",
     "httpToken",
     "replace",
@@ -118,7 +122,7 @@ export function settingsOf(hosted, given) {
         ...place,
         peers: resolve(place.peers),
         directory: resolve(place.directory),
-        isCandidate: place.name !== undefined && !isClient,
+        isCandidate: (place.isManaged || place.name !== undefined) && !isClient,
         waits: options.wait !== false,
         readyTimeout,
         ofReplica: { listen, http, httpToken, logLevel, stopSnapshotTimeout },
@@ -144,10 +148,12 @@ export async function start(definitions, options) {
         Object.assign(service, { whenImported, taskCaller: callerOf(service, AUTHORITIES.task) });
     await host.open();
     for (const { client, program } of hosted) places.set(client, routesTo(settings, program));
+    const cluster = clusterOf(host, settings);
     return hosted.map((service) => ({
         ...callerOf(service, AUTHORITIES.ordinary),
         client: service.client,
         operator: operatorOf(service, timeout),
+        cluster,
         get isReplica() {
             return host.isReplica;
         },

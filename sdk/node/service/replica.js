@@ -3,8 +3,9 @@
 import { join } from "node:path";
 import { addon } from "../addon.cjs";
 import { Transactions } from "../arguments.js";
+import { Cluster } from "../cluster.js";
 import { CODE_FAILED, MeshError, STATUS, errorOf, printError } from "../errors.js";
-import { Replica } from "../nodes.js";
+import { DEFERRED, Replica, STARTED } from "../nodes.js";
 import { announcementsOf } from "./catalog.js";
 import { Executor, SCHEMA_QUERY } from "./executor.js";
 import { Release } from "./release.js";
@@ -17,6 +18,7 @@ import { withExcuse } from "./watchdog.js";
 export const ASK_MS = 1000;
 const REVIEW_MS = 1000; // between two reads of the schema, while an import is running
 export const STARTING = "the service is starting";
+const JOINING = "this machine is joining its cluster";
 const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
 const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
 const ROUTINE = ["bootstrapped", "recovered"];
@@ -55,22 +57,40 @@ function transactionsOf(executor, release, runner, { definition, isPaused, recor
 export class RunningReplica {
     isReady = false; // it has been, and then stays so
     waitsFor = STARTING; // a part of the rollout. The health report has all other reasons
+    state; // of the machine, as in ZMQNET_CLUSTER_STATES
     #services;
     #replica;
     #failure;
 
     /* `hosted` are the services of the Host. */
+    static async start(hosted, settings) {
+        const running = new RunningReplica(hosted, settings);
+        const replica = running.#replica;
+        if (settings.isManaged) await replica[STARTED];
+        replica.setReady(false);
+        for (const service of running.#services) service.start(replica);
+        running.#serveMessages();
+        return running;
+    }
+
     constructor(hosted, settings) {
         const names = hosted.map(({ program }) => program);
         this.#services = hosted.map((one) => new RunningService(one, names));
         const options = settings.ofReplica;
-        this.#replica = new Replica(settings.peers, settings.name, {
-            ...options,
-            key: settings.keyFile,
-            logs: this.#services.map((service) => service.logIn(join(settings.directory, "log"))),
-        });
-        this.#replica.setReady(false);
-        for (const service of this.#services) service.start(this.#replica);
+        const { isManaged, directory, token, advertise, setAside } = settings;
+        const dataDir = isManaged ? undefined : join(directory, "log");
+        // Deferred, because a machine may wait for a second until the other machines answer.
+        const ofMachine = { create: true, join: token, advertise, setAside, [DEFERRED]: true };
+        this.#replica = new Replica(
+            isManaged ? new Cluster(directory) : settings.peers,
+            settings.name,
+            {
+                ...options,
+                ...(isManaged && ofMachine),
+                key: settings.keyFile,
+                logs: this.#services.map((service) => service.logIn(dataDir)),
+            },
+        );
         this.#replica.on("leadership", (leadership) => {
             this.service(leadership.log).leadership = leadership;
         });
@@ -79,7 +99,10 @@ export class RunningReplica {
             const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
             if (!fatal && !isQuiet) printError(text);
         });
-        this.#serveMessages();
+    }
+
+    get name() {
+        return this.#replica.name;
     }
 
     service(name) {
@@ -111,9 +134,13 @@ export class RunningReplica {
         await this.#replica.close();
     }
 
-    /* Follows the rollouts. Throws if the replica cannot continue. */
+    /* Follows the rollouts. Throws if the replica cannot continue, with EREOPEN if a new replica
+     * must replace it. */
     async tend() {
+        this.state = this.#replica.clusterState();
         if (this.#failure) throw this.#failure;
+        if (this.state === "joining") this.waitsFor = JOINING;
+        if (this.state === "joining" || this.state === "fenced") return;
         await Promise.all(this.#services.map((service) => service.tend()));
         if (!this.isReady) this.#checkReadiness();
         if (this.isReady) for (const service of this.#services) service.startWork();

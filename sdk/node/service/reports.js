@@ -60,11 +60,11 @@ function jsonOf(value) {
 
 /* The options with which the command reaches this running service, in the order of preference. Like
  * a call, the command uses the network while the local replica is down. */
-export function routesTo({ peers, keyFile, directory, isSolo, usesSocket, asksForPeers }, name) {
+export function routesTo({ peers, keyFile, directory, isManaged, usesSocket, asksForPeers }, name) {
     const key = keyFile ? [`--key=${keyFile}`] : [];
     const local = [`--data=${directory}`, `--log-name=${name}`];
     const network = [`--peers=${peers}`, `--log-name=${name}`, ...key];
-    if (asksForPeers || isSolo) return [local];
+    if (asksForPeers || isManaged) return [local];
     return usesSocket ? [local, network] : [network];
 }
 

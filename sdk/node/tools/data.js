@@ -49,8 +49,8 @@ export async function exportData(target, { backup, file }) {
 /* Loads the file into a copy first. So an invalid file, or a migration that fails on its data,
  * changes nothing in the service. */
 export async function importData(target, { file }) {
-    const { isSolo, directory } = target.settings;
-    const isNew = isSolo && servicesIn(directory).length === 0;
+    const { isManaged, join, directory } = target.settings;
+    const isNew = isManaged && !join && servicesIn(directory).length === 0;
     if (!isNew) await target.query({ admin: "check_import" });
     const world = await loadFile(file, target.definition);
     if (isNew) say(`creating a new service in ${directory}`);

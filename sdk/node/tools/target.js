@@ -56,7 +56,7 @@ export class Target {
     #usesOnlySocket(settings) {
         const { env } = process;
         if (this.#typed.peers || this.#typed.keyFile) return false;
-        if (this.#typed.dataDir || settings.isSolo) return true;
+        if (this.#typed.dataDir || settings.isManaged) return true;
         if (env.ZMQNET_PEERS || env.PEERS_PATH || env.ZMQNET_KEY) return false;
         if (this.options.peers || this.options.keyFile) return false;
         return Boolean(this.options.dataDir || env.ZMQNET_DATA);
@@ -72,7 +72,7 @@ export class Target {
     async connect() {
         if (this.#client) return this.#client;
         const route = this.route;
-        if ((route.asksForPeers || route.isSolo) && !existsSync(route.directory))
+        if ((route.asksForPeers || route.isManaged) && !existsSync(route.directory))
             throw usageError(
                 `there is no service in ${route.directory}. Give the peers file of ${this.name} ` +
                     "with -p, or the directory of a running replica with --data",

@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The operations of a managed cluster. They block, and belong to no handle, so each operation has
+ * its own detached thread. The pool of libuv will not do, because Node.js waits for that pool
+ * before a worker thread or the process ends, and a recovery has no time limit.
+ */
+#include <pthread.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <zmqnet_cluster.h>
+
+#include "addon.h"
+
+#define ADDRESSES_MAX 16 /* of zmqnet_cluster_meet() */
+
+struct text {
+    const char *value; /* NULL, or `buffer` */
+    char buffer[PATH_MAX];
+};
+
+struct operation {
+    const struct kind *kind;
+    struct text dir, role, token, name, path;
+    char addresses[ADDRESSES_MAX][PATH_MAX];
+    size_t addresses_n;
+    enum zmqnet_right right;
+    bool set_aside, is_stolen;
+    uint32_t timeout_ms;
+
+    int status;
+    struct zmqnet_diag diag;
+    char new_token[ZMQNET_TOKEN_MAX];
+    struct zmqnet_recovery recovery;
+
+    /* The thread and `queue` own the operation together, because either may end first. */
+    pthread_mutex_t lock;
+    napi_threadsafe_function queue; /* NULL after Node.js has finalized it */
+    unsigned owners_n;
+};
+
+struct kind {
+    const char *name;
+    int (*run)(struct operation *op);
+    napi_value (*result)(napi_env env, const struct operation *op); /* NULL: undefined */
+};
+
+/* ---- the operations ---- */
+
+static int run_invite(struct operation *op)
+{
+    return zmqnet_cluster_invite(op->dir.value, op->role.value, op->new_token, op->timeout_ms,
+                                 &op->diag);
+}
+
+static int run_join(struct operation *op)
+{
+    return zmqnet_cluster_join(op->dir.value, op->token.value, op->name.value, op->set_aside,
+                               op->timeout_ms, &op->diag);
+}
+
+static int run_wait(struct operation *op)
+{
+    return zmqnet_cluster_wait(op->dir.value, op->timeout_ms, &op->diag);
+}
+
+static int run_remove(struct operation *op)
+{
+    return zmqnet_cluster_remove(op->dir.value, op->name.value, op->is_stolen, op->timeout_ms,
+                                 &op->diag);
+}
+
+static int run_meet(struct operation *op)
+{
+    const char *addresses[ADDRESSES_MAX] = {0};
+    for (size_t i = 0; i < op->addresses_n; i++)
+        addresses[i] = op->addresses[i];
+    return zmqnet_cluster_meet(op->dir.value, addresses, op->addresses_n, op->timeout_ms,
+                               &op->diag);
+}
+
+static int run_rotate(struct operation *op)
+{
+    return zmqnet_cluster_rotate(op->dir.value, op->timeout_ms, &op->diag);
+}
+
+static int run_grant(struct operation *op)
+{
+    return zmqnet_cluster_grant(op->dir.value, op->name.value, op->right, op->path.value,
+                                op->timeout_ms, &op->diag);
+}
+
+static int run_revoke(struct operation *op)
+{
+    return zmqnet_cluster_revoke(op->dir.value, op->name.value, op->timeout_ms, &op->diag);
+}
+
+static int run_recover(struct operation *op)
+{
+    return zmqnet_cluster_recover(op->dir.value, op->path.value, op->timeout_ms, &op->recovery,
+                                  &op->diag);
+}
+
+static napi_value token_to_js(napi_env env, const struct operation *op)
+{
+    return js_text(env, op->new_token);
+}
+
+static napi_value recovery_to_js(napi_env env, const struct operation *op)
+{
+    napi_value o = js_object(env);
+    js_set(env, o, "mayHaveLostWrites", js_bool(env, op->recovery.may_have_lost_writes));
+    js_set(env, o, "dropped", js_count(env, op->recovery.dropped_n));
+    js_set(env, o, "text", js_text(env, op->recovery.text));
+    return o;
+}
+
+static const struct kind kinds[] = {
+    {"invite", run_invite, token_to_js},
+    {"join", run_join, NULL},
+    {"wait", run_wait, NULL},
+    {"remove", run_remove, NULL},
+    {"meet", run_meet, NULL},
+    {"rotate", run_rotate, NULL},
+    {"grant", run_grant, NULL},
+    {"revoke", run_revoke, NULL},
+    {"recover", run_recover, recovery_to_js},
+};
+
+/* ---- an operation's thread ---- */
+
+static void free_operation(struct operation *op)
+{
+    sodium_memzero(op, sizeof *op); /* it may contain a token */
+    free(op);
+}
+
+/* Requires the lock, and releases it. */
+static void drop_owner(struct operation *op)
+{
+    bool is_last = --op->owners_n == 0;
+    pthread_mutex_unlock(&op->lock);
+    if (is_last)
+        free_operation(op);
+}
+
+static void *run_operation(void *arg)
+{
+    struct operation *op = arg;
+    op->status = op->kind->run(op);
+    pthread_mutex_lock(&op->lock);
+    /* The call fails only while the JavaScript thread ends, and then releases the queue itself. */
+    if (op->queue && napi_call_threadsafe_function(op->queue, op, napi_tsfn_nonblocking) == napi_ok)
+        napi_release_threadsafe_function(op->queue, napi_tsfn_release);
+    drop_owner(op);
+    return NULL;
+}
+
+/* ---- in the JavaScript thread ---- */
+
+/* Without `env`, Node.js only empties the queue, and the operation may be freed already. */
+static void complete(napi_env env, napi_value done, void *context, void *data)
+{
+    const struct operation *op = data;
+    (void)context;
+    if (!env)
+        return;
+    napi_value arguments[] = {js_number(env, op->status), js_undefined(env)};
+    if (op->status != 0)
+        arguments[1] = js_text(env, op->diag.text);
+    else if (op->kind->result)
+        arguments[1] = op->kind->result(env, op);
+    napi_call_function(env, js_undefined(env), done, 2, arguments, NULL);
+}
+
+static void forget_queue(napi_env env, void *data, void *hint)
+{
+    struct operation *op = data;
+    (void)env;
+    (void)hint;
+    pthread_mutex_lock(&op->lock);
+    op->queue = NULL;
+    drop_owner(op);
+}
+
+static void read_text(napi_env env, napi_value given, const char *name, struct text *text)
+{
+    text->value = js_to_text(env, js_get(env, given, name), text->buffer);
+}
+
+static void read_addresses(napi_env env, napi_value given, struct operation *op)
+{
+    napi_value array = js_get(env, given, "addresses");
+    uint32_t n = 0;
+    napi_get_array_length(env, array, &n);
+    for (uint32_t i = 0; i < n && i < ADDRESSES_MAX; i++) {
+        napi_value address = NULL;
+        napi_get_element(env, array, i, &address);
+        js_to_text(env, address, op->addresses[op->addresses_n++]);
+    }
+}
+
+static void read_operation(napi_env env, const char *name, napi_value given, struct operation *op)
+{
+    for (size_t i = 0; name && i < sizeof kinds / sizeof kinds[0]; i++)
+        if (strcmp(kinds[i].name, name) == 0)
+            op->kind = &kinds[i];
+    read_text(env, given, "dataDir", &op->dir);
+    read_text(env, given, "role", &op->role);
+    read_text(env, given, "token", &op->token);
+    read_text(env, given, "name", &op->name);
+    read_text(env, given, "path", &op->path);
+    read_addresses(env, given, op);
+    const char *right = JS_TO_TEXT(env, js_get(env, given, "right"));
+#define MATCH_RIGHT(constant, value, text)                                                         \
+    if (right && strcmp(right, text) == 0)                                                         \
+        op->right = value;
+    ZMQNET_RIGHTS(MATCH_RIGHT)
+#undef MATCH_RIGHT
+    op->set_aside = js_to_bool(env, js_get(env, given, "setAside"));
+    op->is_stolen = js_to_bool(env, js_get(env, given, "stolen"));
+    op->timeout_ms = js_to_uint32(env, js_get(env, given, "timeout"));
+}
+
+napi_value addon_operate(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct operation *op = calloc(1, sizeof *op);
+    if (!op)
+        return js_check(env, ZMQNET_ENOMEM, NULL);
+    op->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    read_operation(env, JS_TO_TEXT(env, arguments.at[0]), arguments.at[1], op);
+    if (!op->kind ||
+        napi_create_threadsafe_function(env, arguments.at[2], NULL, js_text(env, "zmqnet"), 0, 1,
+                                        op, forget_queue, NULL, complete, &op->queue) != napi_ok) {
+        free_operation(op);
+        return js_check(env, ZMQNET_EINVAL, NULL);
+    }
+    pthread_t thread;
+    op->owners_n = 2;
+    if (pthread_create(&thread, NULL, run_operation, op) != 0) {
+        op->owners_n = 1;
+        napi_release_threadsafe_function(op->queue, napi_tsfn_release);
+        return js_check(env, ZMQNET_ESYSTEM, "a thread cannot be started");
+    }
+    pthread_detach(thread);
+    return NULL;
+}
