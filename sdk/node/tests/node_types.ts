@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
-import { Client, MeshError, Replica, State, Unknown } from "zmqnet";
+import { Client, Cluster, HasData, MeshError, Replica, State, Unknown } from "zmqnet";
 
 const state: State = { apply: ({ term }) => String(term), save: () => "", load() {} };
 const replica = new Replica("peers.json", "alpha", { state, logs: [{ log: "jobs", state }] });
@@ -19,6 +19,18 @@ for await (const { hash } of client.watch("x", { refusals: true }))
     (await replica.read(hash, { knownHash: hash })).hash.length;
 await replica.watch("x").return();
 
+const cluster = new Cluster("alpha");
+const machine = new Replica(cluster, null, { state, create: true, join: process.env.TOKEN });
+new Client(cluster, { timeout: 1000 });
+await machine.cluster.join(await cluster.invite({ role: "observer" })).catch((error) => {
+    if (error instanceof HasData) return machine.clusterState() === "member";
+});
+(await cluster.recover({ backup: "last.copy" })).text.length;
+
+// @ts-expect-error: only a machine of a managed cluster can join
+new Replica("peers.json", "alpha", { join: "" });
+// @ts-expect-error: no such right
+cluster.grant("app", "write", "app.json");
 // @ts-expect-error: only a query can block
 client.append("x", { knownHash: "" });
 // @ts-expect-error: misspelt

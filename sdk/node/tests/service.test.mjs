@@ -43,7 +43,7 @@ test("a service without any setup serves commands, queries and watches", async (
     });
     let s = await open(Shop, { timeout: 60000 });
     assert.equal(s.isReplica, true);
-    assert.equal(zmqnet.readPeers("shop.data/peers.json").security, "required");
+    assert.equal(s.client.peers().security, "required");
 
     const watch = s.watch.left(tea);
     assert.deepEqual(await watch.next(), { value: 0, done: false });
@@ -201,8 +201,9 @@ test("a restored backup is migrated", async () => {
 
 test("a closed watch is cancelled at the replica", async (t) => {
     const s = await open(shop(), { timeout: 60000 });
+    const [{ name }] = (await s.health()).members;
     const held = async (n) =>
-        until(async () => (await s.client.status("solo")).logs[0].heldQueries === n);
+        until(async () => (await s.client.status(name)).logs[0].heldQueries === n);
     const stop = new AbortController();
     const watches = Array.from({ length: 200 }, (_, i) =>
         (i % 2 ? s : s.using({ signal: stop.signal })).watch.left({ item: `${i}` }),

@@ -96,6 +96,19 @@ CALLS = {
     "peers_shards": "shards",
     "shard_of": "shardOf",
     "backup_open": "openBackup",
+    "node_name": "name",
+    "cluster_open": "Cluster",
+    "cluster_connect": "Cluster",
+    "cluster_check": "clusterState",
+    "cluster_invite": "invite",
+    "cluster_join": "join",
+    "cluster_wait": "wait",
+    "cluster_remove": "remove",
+    "cluster_meet": "meet",
+    "cluster_rotate": "rotate",
+    "cluster_grant": "grant",
+    "cluster_revoke": "revoke",
+    "cluster_recover": "recover",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -124,6 +137,8 @@ RENAMED = {
     "raft_call.cancel_id": "signal",
     "raft_options.records_bytes_max": "open",
     "backup_schedule.interval_s": "every",
+    "cluster_options.dir": "dataDir",
+    "cluster_options.on_end": "error",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
@@ -162,7 +177,7 @@ LEFT_OUT = {
         "item.*",
     ],
     "an EventEmitter takes any number of listeners": ["observe", "callbacks.*"],
-    "JavaScript has it at hand": ["open", "node_name", "peers_find"],
+    "JavaScript has it at hand": ["open", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
     "open() elects a worker between the steps of this call": [
         "service_open",
@@ -440,6 +455,10 @@ def test_the_job_of_the_readme_moves_with_the_leader():
             20,
             "it runs elsewhere",
         )
+
+
+def test_an_exit_does_not_wait_for_the_operations_of_a_cluster():
+    nodejs.run_alone("exit_during_operation.mjs", code=7)
 
 
 # ---- backups ----
