@@ -79,10 +79,13 @@ export class Cluster extends Operations {
 }
 
 /* The `cluster` of a replica or a service that uses a peers file. */
-export const NO_CLUSTER = new Operations((operation) => {
-    throw errorOf(
-        STATUS.ECONFIG,
-        `cluster.${operation}() works only on a machine of a managed cluster, but this process ` +
-            "uses a peers file. Edit that file instead, or call a machine of the cluster",
-    );
-});
+export function noCluster(peers) {
+    const file = typeof peers === "string" ? `the peers file ${peers}` : "a peers file";
+    return new Operations((operation) => {
+        throw errorOf(
+            STATUS.ECONFIG,
+            `cluster.${operation}() works only on a machine of a managed cluster, but this ` +
+                `process uses ${file}. Edit that file, or make the call on such a machine`,
+        );
+    });
+}

@@ -14,7 +14,7 @@ import {
     toBytes,
     toPeers,
 } from "./arguments.js";
-import { Cluster, NO_CLUSTER } from "./cluster.js";
+import { Cluster, noCluster } from "./cluster.js";
 import {
     STATUS,
     errorOf,
@@ -413,7 +413,7 @@ export class Replica extends MeshNode {
         if (options.state || logs.length === 1) options.log ??= logs[0].name;
         const handle = open(peers, { isReplica: true, name, dataDir: logs[0]?.dataDir }, options);
         super(handle, options, logs);
-        this.cluster = isManaged ? peers : NO_CLUSTER;
+        this.cluster = isManaged ? peers : noCluster(peers);
         this.#handle = handle;
         this.#timeout = options.timeout;
         this.#logName = options.log;

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: MIT
 /* `service.cluster`. The host reopens the replica after a join or a recovery, so these operations
  * also wait until the machine serves again. */
-import { NO_CLUSTER, Operations, operate } from "../cluster.js";
+import { Operations, noCluster, operate } from "../cluster.js";
 import { STATUS, errorOf } from "../errors.js";
 
 const TIMEOUT_MS = 30000; // ZMQNET_CLUSTER_TIMEOUT_MS
 const SLICE_MS = 1000; // of a wait, after which it notices a close()
 const DONE = { join: "has joined the cluster", recover: "has been recovered" };
 
-export function clusterOf(host, { isManaged, directory: dataDir }) {
-    if (!isManaged) return NO_CLUSTER;
+export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
+    if (!isManaged) return noCluster(peers);
     return new Operations(async (operation, values) => {
         const { timeout = operation === "recover" ? Infinity : TIMEOUT_MS } = values;
         const deadline = performance.now() + timeout;
         if (host.isClosed) throw errorOf(STATUS.ECLOSED, "the service is closed");
-        await host.awaitStart(values.timeout);
+        await host.awaitStart(timeout);
         const result = await operate(operation, { ...values, dataDir });
         if (operation in DONE) await awaitServing(host, dataDir, deadline, DONE[operation]);
         return result;

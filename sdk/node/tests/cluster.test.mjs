@@ -149,7 +149,7 @@ test("mistakes with a cluster get clear errors", async () => {
     await assert.rejects(cluster.recover("last.backup"), /the options must be an object/);
     await assert.rejects(cluster.rotate(), { kind: "ECONFIG" });
 
-    const usesPeers = { kind: "ECONFIG", message: /uses a peers file/ };
+    const usesPeers = { kind: "ECONFIG", message: /uses the peers file .*peers.json/ };
     const s = await open(shop(), { ...patient, name: "alpha" });
     await assert.rejects(s.cluster.invite(), usesPeers);
     await s.close();
