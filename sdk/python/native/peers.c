@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#include "mesh/peers/peers.h"
+
 #define DIAGS_MAX 32
 
 struct peers_file {
@@ -58,6 +60,7 @@ static PyObject *fields(struct peers_file *file, PyObject *unused)
     py_put(&all, "security", py_text(security[zmqnet_peers_security(peers)]));
     py_put(&all, "hash", PyLong_FromUnsignedLongLong(zmqnet_peers_hash(peers)));
     py_put(&all, "keys_hash", PyLong_FromUnsignedLongLong(zmqnet_peers_keys_hash(peers)));
+    py_put(&all, "is_managed", PyBool_FromLong(peers->managed.is_on));
     return all;
 }
 

@@ -42,6 +42,7 @@ class Peers:
     security: str  # whether keys are used: "none", "moving" or "required"
     hash: int  # a hash of everything that zmqnet reads from the file
     keys_hash: int  # a hash of only the names, keys and rights, or 0 if there are no keys
+    is_managed: bool  # whether a managed cluster has written the file, as for Cluster.grant()
     warnings: list[str]
 
     def __init__(self, file: lib.PeersFile, warnings: typing.Iterable[str] = ()) -> None:

@@ -75,6 +75,7 @@ class Host:
         self._startup = process.Startup()
         self._programs = [service.program for service in services]
         self._election: Election | None = None
+        self._follows_peers = False
         self._peers_stamp: object = None
         self._retry_at = 0.0
         self._report_at = time.monotonic() + FIRST_REPORT_SECONDS
@@ -116,6 +117,8 @@ class Host:
             service.client = settings.connect(service.program)
             # At exit, close_all() closes it after the last task has made its calls.
             service.client._finalizer.atexit = False
+        if not (settings.is_managed or settings.asks_for_peers):
+            self._follows_peers = not self.services[0].client.peers.is_managed
 
     def _code(self) -> Code:
         codes = [service.definition.code for service in self.services]
@@ -300,7 +303,7 @@ class Host:
 
     def _follow_peers(self) -> None:
         """`zmqnet reload` reaches only replicas. A client of a managed cluster needs no help."""
-        if self.settings.is_managed or self.settings.asks_for_peers:
+        if not self._follows_peers:
             return
         stamp = stamp_of(self.settings.peers)
         if stamp != self._peers_stamp:
