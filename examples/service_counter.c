@@ -7,7 +7,8 @@
  *     zmqnet send --ordered --json --data counter.data next
  *     zmqnet sql --data counter.data 'SELECT * FROM records'
  *
- * To run one of the replicas in ./peers.json instead, set ZMQNET_NAME and ZMQNET_DATA.
+ * To grow it, set ZMQNET_LISTEN=0.0.0.0, and get a token from `zmqnet cluster invite`. Then start
+ * the program on another machine, with the token in ZMQNET_JOIN.
  */
 #include <stdlib.h>
 
@@ -31,10 +32,15 @@ int main(void)
 {
     const struct zmqnet_raft_options log = {.program = "counter", .execute = next};
     struct zmqnet_diag diag;
-    zmqnet_service *counter;
-    if (zmqnet_service_open(&counter, &log, NULL, &diag) != 0 ||
-        zmqnet_service_run(counter, &diag) != 0)
+    int rc;
+    do { /* a join or a recovery replaces the data, and the service then starts again */
+        zmqnet_service *counter;
+        rc = zmqnet_service_open(&counter, &log, NULL, &diag);
+        if (rc == 0)
+            rc = zmqnet_service_run(counter, &diag);
+        zmqnet_service_close(&counter);
+    } while (rc == ZMQNET_EREOPEN);
+    if (rc != 0)
         fprintf(stderr, "%s\n", diag.text);
-    zmqnet_service_close(&counter);
-    return diag.code != 0;
+    return rc != 0;
 }

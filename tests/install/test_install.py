@@ -62,6 +62,7 @@ def _installed(tmp_path_factory):
 HEADERS = {
     "libzmqnet.so.3": (
         "zmqnet.h",
+        "zmqnet_cluster.h",
         "zmqnet_health.h",
         "zmqnet_raft.h",
         "zmqnet_service.h",
