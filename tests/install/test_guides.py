@@ -96,6 +96,12 @@ def test_the_guide_to_health_works(reader):
 
 
 @pytest.mark.limit(120)
+def test_the_guide_to_managed_clusters_works(reader):
+    with reader:
+        reader.follow("guides/cluster.md")
+
+
+@pytest.mark.limit(120)
 @pytest.mark.parametrize("page", ["timers-and-tasks", "service-data", "sql"])
 def test_the_guides_to_work_and_data_of_a_service_work(reader, page):
     with reader:

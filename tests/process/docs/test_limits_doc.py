@@ -12,11 +12,18 @@ SOURCES = [
     *env.ROOT.glob("src/**/limits.h"),
     env.ROOT / "src/base/units.h",
     env.ROOT / "src/disk/files/bootstrap_record.h",
+    env.ROOT / "src/mesh/curve/pair.h",
 ]
 LIMITS = "".join(path.read_text() for path in SOURCES)
 HEADER = "".join(
     (env.ROOT / "include" / name).read_text()
-    for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h", "zmqnet_service.h")
+    for name in (
+        "zmqnet.h",
+        "zmqnet_raft.h",
+        "zmqnet_txn.h",
+        "zmqnet_service.h",
+        "zmqnet_cluster.h",
+    )
 )
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
@@ -113,6 +120,18 @@ ROWS = {
     "slots for blocking queries in all shards of a log": "ZN_SHARDS_HELD_QUERIES_MAX",
     "machines removed from the peers file that a sharded log still needs": "ZN_SHARD_UNLISTED_MAX",
     "threads for the file operations of shards": "ZN_FILE_THREADS_MAX",
+    "machines of a managed cluster": "ZN_MACHINES_MAX",
+    "machines that vote, unless their invitations name a role": "ZN_DEFAULT_VOTERS",
+    "open invitations": "ZN_INVITATIONS_MAX",
+    "buffer for a token": "ZMQNET_TOKEN_MAX B",
+    "addresses in a token": "ZN_TOKEN_CONTACTS_MAX",
+    "addresses in one `meet`": "ZN_MEET_ADDRESSES_MAX",
+    "addresses of machines waiting to be tried": "ZN_CANDIDATES_MAX",
+    "retired keys that a cluster remembers": "ZN_RETIRED_KEYS_MAX",
+    "former keys to which a machine answers": "ZN_FORMER_KEYS_MAX",
+    "epochs that a cluster remembers": "ZN_EPOCHS_MAX",
+    "requests waiting for the thread of a machine": "ZN_CLUSTER_QUEUE_MAX",
+    "size of a request to a machine": "ZN_CLUSTER_REQUEST_MAX B",
     "calls in the request table": "ZN_CALLS_MAX",
     "bodies and replies in the request table": "ZN_CALL_BYTES_MAX B",
     "requests in the dedup table": "ZN_SERVED_MAX",
@@ -187,6 +206,7 @@ UNTOLD = {
     "ZN_LOGSTORE_COMPLETIONS_MAX",
     "ZN_GROUPS_MAX",
     "ZN_RAFT_ENTRY_BYTES_MAX",
+    "ZN_DOCUMENT_VERSION_MAX",
 }
 
 
