@@ -6,13 +6,16 @@
 #include "base/units.h"
 #include "mesh/loop/node.h"
 #include "mesh/peers/keyed.h"
+#include "os/fork.h"
 #include "os/thread.h"
+#include "os/worker.h"
 
 /* These are the shortest intervals. A client does not wake up for them, unless its machine has
  * never started. */
 #define STAT_US (20 * ZN_MS)
 #define ASK_US (200 * ZN_MS)
 #define ASK_ADDRESSES_US (5 * ZN_SECOND)
+#define SAVE_AGAIN_US (5 * ZN_SECOND)
 
 static bool is_beside_machine(const zmqnet_node *node) { return node->file->managed.machine[0]; }
 
@@ -139,6 +142,73 @@ void zn_follow_receive(zmqnet_node *node, zn_return_address from, const struct z
                              &(struct zn_msg){.kind = ZN_CLUSTER, .body = &body});
 }
 
+/* ---- writing that file ---- */
+
+/* A thread writes the file, because the client's calls must not wait for a sync of its disk. */
+struct zn_follow_saver {
+    unsigned fork_generation;
+    struct zn_worker worker;
+    struct zn_job job;
+    const zmqnet_peers *file; /* the file that the job writes; NULL if there is no job */
+    uint8_t secret_key[ZN_KEY_BYTES];
+    int error;
+    uint64_t retry_us;
+};
+
+static void save(void *arg)
+{
+    struct zn_follow_saver *saver = arg;
+    saver->error = zn_keyed_peers_update(saver->file, saver->secret_key);
+    zn_secret_wipe(saver->secret_key, sizeof saver->secret_key);
+}
+
+static void wake_loop(void *node) { zn_commands_wake(((zmqnet_node *)node)->commands.wake_fd); }
+
+/* The child of a fork abandons its parent's saver, whose thread it does not have. */
+static struct zn_follow_saver *own_saver(struct zn_follow *follow)
+{
+    if (follow->saver && follow->saver->fork_generation != zn_fork_generation())
+        follow->saver = NULL;
+    return follow->saver;
+}
+
+/* While the file cannot be written, a new process starts from the old file, and asks again. */
+static void continue_saving(zmqnet_node *node)
+{
+    struct zn_follow *follow = &node->follow;
+    struct zn_follow_saver *saver = own_saver(follow);
+    if (saver && saver->file && zn_worker_take(&saver->worker)) {
+        zn_peers_drop(&saver->file);
+        follow->is_unsaved |= saver->error != 0;
+        saver->retry_us = saver->error != 0 ? node->now_us + SAVE_AGAIN_US : 0;
+    }
+    if (!follow->is_unsaved)
+        return;
+    if (!saver && (saver = follow->saver = calloc(1, sizeof *saver))) {
+        saver->fork_generation = zn_fork_generation();
+        zn_worker_open(&saver->worker, NULL, wake_loop, node);
+    }
+    if (!saver || saver->file || node->now_us < saver->retry_us)
+        return;
+    follow->is_unsaved = false;
+    saver->file = zn_peers_ref(node->file);
+    memcpy(saver->secret_key, node->keys->secret_key, ZN_KEY_BYTES);
+    zn_worker_submit(&saver->worker, &saver->job, save, saver);
+}
+
+void zn_follow_close(zmqnet_node *node)
+{
+    struct zn_follow_saver *saver = own_saver(&node->follow);
+    zmqnet_peers_free(&node->follow.offered);
+    if (!saver)
+        return;
+    zn_worker_join(&saver->worker);
+    (void)zn_worker_take(&saver->worker);
+    zn_worker_close(&saver->worker);
+    zn_peers_drop(&saver->file);
+    free(saver);
+}
+
 /* ---- turns ---- */
 
 void zn_follow_turn(zmqnet_node *node)
@@ -146,12 +216,10 @@ void zn_follow_turn(zmqnet_node *node)
     struct zn_follow *follow = &node->follow;
     if (is_beside_machine(node) && node->now_us >= follow->checked_us + STAT_US)
         reread(node);
-    if (!follow->offered)
-        return;
-    /* If the file cannot be written, the next process starts from the old file, and asks again. */
-    if (install(node, follow->offered, NULL) == 0 && node->keys)
-        (void)zn_keyed_peers_update(follow->offered, node->keys->secret_key);
+    if (follow->offered && install(node, follow->offered, NULL) == 0 && node->keys)
+        follow->is_unsaved = true;
     zmqnet_peers_free(&follow->offered);
+    continue_saving(node);
 }
 
 uint64_t zn_follow_next_us(const zmqnet_node *node)

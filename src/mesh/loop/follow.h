@@ -21,6 +21,8 @@ struct zn_follow {
     uint64_t checked_us;   /* when the client last examined the file, or asked a machine */
     struct stat stamp;     /* of the machine's file, when the client last read it */
     zmqnet_peers *offered; /* an answer that the next turn installs, or NULL */
+    bool is_unsaved;       /* the client's own file lacks the last answer that was installed */
+    struct zn_follow_saver *saver; /* NULL until the file is first written */
 };
 
 /* Reads the key pair in the peers file at `path`. Returns 0, or the code of `diag`. Blocks. */
@@ -31,5 +33,7 @@ void zn_follow_receive(zmqnet_node *node, zn_return_address from, const struct z
 void zn_follow_turn(zmqnet_node *node);
 /* Returns when the client needs a turn even if it is idle, or UINT64_MAX. */
 uint64_t zn_follow_next_us(const zmqnet_node *node);
+/* Waits for a write of the client's file. Call it after the loop has ended. */
+void zn_follow_close(zmqnet_node *node);
 
 #endif

@@ -699,6 +699,7 @@ void zn_node_free(zmqnet_node **handle)
     zn_mutex_unlock(&node->lock);
     if (atomic_load(&node->threaded))
         zn_thread_join(node->thread);
+    zn_follow_close(node);
     components_close(node);
     loop_close(node);
     for (int i = 0; i < ZN_QUEUES; i++)
@@ -710,7 +711,6 @@ void zn_node_free(zmqnet_node **handle)
     free(node->heard);
     free(node->data_dir);
     zn_peers_drop(&node->pinned);
-    zmqnet_peers_free(&node->follow.offered);
     pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);
     free(node);
