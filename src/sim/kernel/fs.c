@@ -64,6 +64,8 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
     struct sim_machine *machine = sim_this_machine();
     if (inode->is_reliable)
         return true;
+    if (access == READS && zn_this_thread.node && sim_this_process()->loop_reads_from_cache)
+        return true;
     assert(!zn_this_thread.node && "the loop of a node never waits for a disk");
     if (access != READS && is_behind_tripwire(inode))
         (void)trips(SIM_TRIP_DIRECTORY, 0);

@@ -19,6 +19,7 @@ struct sim_machine *sim_machine_new(const char *name, const struct sim_hardware 
         .disk = sim_disk_new(),
         .monotonic_offset_us = (10 + sim_random_below(1000000)) * ZN_SECOND,
     };
+    machine->address = SIM_FIRST_ADDRESS + machine->number;
     return machine;
 }
 

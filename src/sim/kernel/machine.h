@@ -7,6 +7,7 @@
 #include "sim/kernel/event.h"
 
 #define SIM_MACHINES_MAX 32
+#define SIM_FIRST_ADDRESS 0x0a000001u
 #define SIM_EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
 
 /* The faults that a machine can have. Some faults have a strength, which is stored in `amount` of
@@ -92,7 +93,10 @@ struct sim_machine {
     const char *name; /* also the machine's name in DNS */
     /* A write has failed because the disk was really full, and not because of an injected fault. */
     bool has_filled_disk;
-    unsigned number; /* the machine's address is 10.0.0.(number + 1) */
+    unsigned number;
+    /* The IPv4 address, in host order. It starts as 10.0.0.(number + 1). If it changes, the
+     * connections with the previous address lose all their packets. */
+    uint32_t address;
     struct sim_hardware hardware;
     struct sim_faults faults;
     struct sim_disk *disk;

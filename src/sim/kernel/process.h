@@ -19,6 +19,9 @@ struct sim_process {
     struct sim_process *next;
     struct sim_machine *machine;
     bool alive;
+    /* The files that the process reads in the loop of a node are in the page cache. Such a read
+     * neither waits nor fails. */
+    bool loop_reads_from_cache;
     struct sim_thread *threads;
     void (*on_exit)(struct sim_process *process); /* called when the main thread has returned */
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* os/socket.h and os/local_socket.h on tcp.h, and the resolver of os/address.h. The network is
- * 10.0.0.0/24. */
+ * 10.0.0.0/16, and each machine also has 127.0.0.1. */
 #include "os/socket.h"
 
 #include <arpa/inet.h>
@@ -10,9 +10,10 @@
 
 #include "base/units.h"
 #include "os/local_socket.h"
+#include "sim/kernel/disk.h"
+#include "sim/kernel/fs.h"
 #include "sim/kernel/tcp.h"
 
-#define FIRST_ADDRESS 0x0a000001u
 #define FIRST_EPHEMERAL_PORT 32768
 #define LOCAL_SOCKET_PORT 1
 #define DNS_US (2 * ZN_MS)
@@ -20,22 +21,28 @@
 
 /* ---- addresses ---- */
 
-static void address_set(union zn_address *address, const struct sim_machine *machine, uint16_t port)
+static void address_set(union zn_address *address, uint32_t host, uint16_t port)
 {
     memset(address, 0, sizeof *address);
     address->v4.sin_family = AF_INET;
     address->v4.sin_port = htons(port);
-    address->v4.sin_addr.s_addr = htonl(FIRST_ADDRESS + machine->number);
+    address->v4.sin_addr.s_addr = htonl(host);
 }
 
-static struct sim_machine *machine_of(const union zn_address *address)
+/* Returns NULL if no machine has this address now. */
+static struct sim_machine *machine_of(uint32_t address)
 {
-    return sim_machine_at(ntohl(address->v4.sin_addr.s_addr) - FIRST_ADDRESS);
+    if (address == INADDR_LOOPBACK)
+        return sim_this_machine();
+    unsigned i = 0;
+    while (sim_machine_at(i) && sim_machine_at(i)->address != address)
+        i++;
+    return sim_machine_at(i);
 }
 
 int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_address *out)
 {
-    address_set(out, sim_this_machine(), port);
+    address_set(out, INADDR_ANY, port);
     if (inet_pton(AF_INET, host, &out->v4.sin_addr) == 1)
         return 1;
     if (numeric)
@@ -46,7 +53,7 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
     sim_hang(SIM_FAULT_NO_DNS);
     for (unsigned i = 0; sim_machine_at(i); i++) {
         if (strcmp(sim_machine_at(i)->name, host) == 0) {
-            address_set(out, sim_machine_at(i), port);
+            address_set(out, sim_machine_at(i)->address, port);
             return 1;
         }
     }
@@ -55,7 +62,7 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
 
 int zn_address_list_own(union zn_address *out)
 {
-    address_set(out, sim_this_machine(), 0);
+    address_set(out, sim_this_machine()->address, 0);
     return 1;
 }
 
@@ -105,10 +112,11 @@ int zn_socket_listen(int fd, const union zn_address *at, int backlog)
 {
     struct sim_socket *s = socket_of(fd);
     (void)backlog;
-    if (at->v4.sin_addr.s_addr != htonl(INADDR_ANY) && machine_of(at) != s->machine)
+    s->address = ntohl(at->v4.sin_addr.s_addr);
+    if (s->address != INADDR_ANY && machine_of(s->address) != s->machine)
         return sim_errno(EADDRNOTAVAIL);
     s->port = ntohs(at->v4.sin_port);
-    if (sim_tcp_listener(s->machine, s->port))
+    if (sim_tcp_listener(s->machine, s->address, s->port, NULL))
         return sim_errno(EADDRINUSE);
     s->state = SIM_TCP_LISTENING;
     return 0;
@@ -125,7 +133,7 @@ int zn_socket_accept(int fd, union zn_address *from)
         return -1;
     listener->backlog = s->backlog;
     s->backlog = NULL;
-    address_set(from, s->remote, s->remote_port);
+    address_set(from, s->remote_address, s->remote_port);
     if (listener->port == LOCAL_SOCKET_PORT)
         from->any.sa_family = AF_UNIX;
     return sim_descriptor_install(&s->descriptor, &socket_type);
@@ -135,9 +143,13 @@ int zn_socket_connect(int fd, const union zn_address *to)
 {
     struct sim_socket *s = socket_of(fd);
     assert(s->state == SIM_TCP_NEW);
-    s->remote = machine_of(to);
+    s->remote_address = ntohl(to->v4.sin_addr.s_addr);
+    if (s->remote_address == INADDR_ANY) /* as in Linux */
+        s->remote_address = INADDR_LOOPBACK;
+    s->remote = machine_of(s->remote_address);
     if (!s->remote)
         return sim_errno(EHOSTUNREACH);
+    s->address = s->remote_address == INADDR_LOOPBACK ? INADDR_LOOPBACK : s->machine->address;
     s->remote_port = ntohs(to->v4.sin_port);
     s->port = (uint16_t)(FIRST_EPHEMERAL_PORT + fd);
     s->state = SIM_TCP_CONNECTING;
@@ -158,21 +170,20 @@ int zn_socket_addresses(int fd, union zn_address *here, union zn_address *there)
     const struct sim_socket *s = socket_of(fd);
     if (s->state != SIM_TCP_ESTABLISHED)
         return sim_errno(ENOTCONN);
-    address_set(here, s->machine, s->port);
-    address_set(there, s->remote, s->remote_port);
+    address_set(here, s->address, s->port);
+    address_set(there, s->remote_address, s->remote_port);
     return 0;
 }
 
 /* ---- the local socket ---- */
 
-/* A machine runs a single process, so its local sockets are reached from other machines, as if SSH
- * forwarded them. They share a port, and have no file. */
+/* The local sockets of a machine share a port, and have no file. */
 int zn_local_socket_listen(int dir, const char *path)
 {
-    (void)dir;
     (void)path;
     int fd = zn_socket_open(AF_INET);
     if (fd >= 0) {
+        socket_of(fd)->directory = sim_fs_inode(dir);
         socket_of(fd)->port = LOCAL_SOCKET_PORT;
         socket_of(fd)->state = SIM_TCP_LISTENING;
     }
@@ -188,21 +199,29 @@ bool zn_local_socket_is_missing(int dir, const char *path)
 
 void zn_local_socket_remove(int dir) { (void)dir; }
 
-/* The path is a slash and the name of the machine. */
+static int connect_locally(uint32_t address, const struct sim_inode *directory)
+{
+    if (!sim_tcp_listener(machine_of(address), address, LOCAL_SOCKET_PORT, directory))
+        return sim_errno(ENOENT);
+    union zn_address to;
+    address_set(&to, address, LOCAL_SOCKET_PORT);
+    int fd = zn_socket_open(AF_INET);
+    if (fd >= 0) {
+        socket_of(fd)->directory = directory;
+        (void)zn_socket_connect(fd, &to);
+    }
+    return fd;
+}
+
+/* The path is either a directory of this machine, or a slash and the name of another machine. The
+ * latter reaches that machine's socket, as if SSH forwarded it. */
 int zn_local_socket_connect(const char *path)
 {
-    for (unsigned i = 0; sim_machine_at(i); i++) {
-        const struct sim_machine *machine = sim_machine_at(i);
-        if (strcmp(machine->name, path + 1) != 0 || !sim_tcp_listener(machine, LOCAL_SOCKET_PORT))
-            continue;
-        union zn_address to;
-        address_set(&to, machine, LOCAL_SOCKET_PORT);
-        int fd = zn_socket_open(AF_INET);
-        if (fd >= 0)
-            (void)zn_socket_connect(fd, &to);
-        return fd;
-    }
-    return sim_errno(ENOENT);
+    for (unsigned i = 0; sim_machine_at(i); i++)
+        if (strcmp(sim_machine_at(i)->name, path + 1) == 0)
+            return connect_locally(sim_machine_at(i)->address, NULL);
+    const struct sim_inode *directory = sim_disk_find(sim_this_machine()->disk, path);
+    return directory ? connect_locally(INADDR_LOOPBACK, directory) : sim_errno(ENOENT);
 }
 
 /* ---- bytes ---- */

@@ -2,6 +2,7 @@
 #include "sim/kernel/tcp.h"
 
 #include <assert.h>
+#include <netinet/in.h>
 #include <string.h>
 
 #include "base/units.h"
@@ -100,17 +101,23 @@ void sim_tcp_reset_some(const struct sim_machine *machine)
 
 /* ---- receiving ---- */
 
-struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint16_t port)
+struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint32_t address,
+                                    uint16_t port, const struct sim_inode *directory)
 {
-    for (struct sim_socket *s = sockets; s; s = s->next)
-        if (s->state == SIM_TCP_LISTENING && s->machine == machine && s->port == port)
+    for (struct sim_socket *s = sockets; s; s = s->next) {
+        if (s->state != SIM_TCP_LISTENING || s->machine != machine || s->port != port)
+            continue;
+        bool has_address = s->address == address || s->address == INADDR_ANY;
+        if ((has_address || address == INADDR_ANY) && (!directory || s->directory == directory))
             return s;
+    }
     return NULL;
 }
 
 static void receive_syn(struct sim_socket *from)
 {
-    struct sim_socket *listener = sim_tcp_listener(from->remote, from->remote_port);
+    struct sim_socket *listener =
+        sim_tcp_listener(from->remote, from->remote_address, from->remote_port, from->directory);
     if (!listener) {
         drop(from, ECONNREFUSED);
         return;
@@ -118,7 +125,9 @@ static void receive_syn(struct sim_socket *from)
     struct sim_socket *s = sim_tcp_new(from->remote);
     s->state = SIM_TCP_ESTABLISHED;
     s->port = from->remote_port;
+    s->address = from->remote_address;
     s->remote = from->machine;
+    s->remote_address = from->address;
     s->remote_port = from->port;
     s->peer = from;
     from->peer = s;
@@ -215,11 +224,18 @@ static bool reaches(const struct sim_machine *from, const struct sim_machine *to
            !sim_machine_has(to, SIM_FAULT_POWER_OFF);
 }
 
+static bool has_stale_address(const struct sim_socket *s)
+{
+    return s->address != INADDR_LOOPBACK &&
+           (s->address != s->machine->address || s->remote_address != s->remote->address);
+}
+
 static void arrive(void *socket)
 {
     struct sim_socket *s = socket;
     bool needs_answer = s->in_flight.first->kind == SIM_SYN;
-    if (!reaches(s->machine, s->remote) || (needs_answer && !reaches(s->remote, s->machine))) {
+    if (has_stale_address(s) || !reaches(s->machine, s->remote) ||
+        (needs_answer && !reaches(s->remote, s->machine))) {
         if (s->stats.retransmits == RETRANSMITS_MAX)
             drop(s, ETIMEDOUT);
         else

@@ -44,7 +44,11 @@ struct sim_socket {
     /* The errno with which the connection has failed. It is kept until the program has seen it. */
     int error;
     struct sim_machine *machine, *remote;
+    /* IPv4 addresses in host order. A listener may have INADDR_ANY. */
+    uint32_t address, remote_address;
     uint16_t port, remote_port;
+    /* The directory of a local socket that listens there or connects there, or NULL. */
+    const struct sim_inode *directory;
     struct sim_socket *peer;
     struct sim_socket *backlog; /* at a listener, the list of connections to accept */
 
@@ -67,8 +71,10 @@ struct sim_socket {
 };
 
 struct sim_socket *sim_tcp_new(struct sim_machine *machine);
-/* Returns the socket that listens on this port, or NULL if there is none. */
-struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint16_t port);
+/* Returns the socket that listens on this port, or NULL if there is none. The address INADDR_ANY
+ * matches every listener, and so does a `directory` of NULL. */
+struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint32_t address,
+                                    uint16_t port, const struct sim_inode *directory);
 /* Returns how many more bytes the socket can accept now. */
 size_t sim_tcp_window(const struct sim_socket *s);
 void sim_tcp_send(struct sim_socket *s, enum sim_segment_kind kind, const void *data, size_t bytes);
