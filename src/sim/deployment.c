@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "disk/files/removal.h"
+#include "mesh/peers/managed.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
@@ -34,6 +35,10 @@ static struct sim_path numbered(const char *prefix, unsigned number)
 
 struct sim_path sim_path_of_data(unsigned log)
 {
+    if (sim_is_managed() && log == SIM_SYSTEM_LOG)
+        return (struct sim_path){SIM_MACHINE_DIR "/" ZN_MACHINE_SYSTEM_LOG};
+    if (sim_is_managed())
+        return (struct sim_path){SIM_MACHINE_DIR "/" ZN_MACHINE_LOGS};
     return numbered("/data/log", log < sim_world.plan->sharing ? 0 : log);
 }
 

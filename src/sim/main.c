@@ -11,6 +11,7 @@
 #include "sim/hand_written.h"
 #include "sim/history.h"
 #include "sim/leadership.h"
+#include "sim/managed/managed.h"
 #include "sim/program.h"
 #include "sim/rollouts.h"
 #include "sim/swarm.h"
@@ -22,6 +23,7 @@
 
 /* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
 #define HOLD_US (4 * ZN_SECOND)
+#define MANAGED_ONE_IN 7 /* of the seeds */
 
 static const char usage[] =
     "usage: zmqnet-system-sim random [OPTION...]     run a random plan for each seed\n"
@@ -61,6 +63,11 @@ static void read_hand_written(struct sim_plan *plan, uint32_t turn)
  * CPU time as three of the others, so it has only one turn in five. */
 static void draw(struct sim_plan *plan, uint32_t seed)
 {
+    bool is_managed = seed % MANAGED_ONE_IN == 0 || seed >= SIM_MANAGED_SEEDS;
+    if (is_managed && seed < SIM_SHARDED_SEEDS) {
+        sim_managed_draw(plan, seed);
+        return;
+    }
     uint32_t slot = seed % 5;
     uint32_t turn = seed / 5 * 2 + slot % 2;
     if (slot == 4 || seed >= SIM_SHARDED_SEEDS) {
@@ -69,6 +76,10 @@ static void draw(struct sim_plan *plan, uint32_t seed)
         sim_swarm_draw_scenario(plan, seed, turn);
     } else {
         read_hand_written(plan, turn);
+        if (plan->managed) {
+            sim_managed_vary(plan, seed);
+            return;
+        }
         sim_swarm_vary(plan, seed);
     }
     sim_swarm_draw_program_kind(plan);
@@ -142,6 +153,7 @@ int main(int argc, char **argv)
         .usage = usage,
         .is_built_in = true,
         .draw = draw,
+        .managed = &sim_managed_subject,
         .releases = UINT32_MAX,
         .version_of = version_of,
         .open_log = sim_transactions_open,

@@ -52,6 +52,10 @@
     X(keys, 0, 0, 1)                                                                               \
     /* The operator's commands use a replica's local socket, and no key. Seeds never set it. */    \
     X(local_socket, 0, 0, 1)                                                                       \
+    /* The machines form a managed cluster, and have no peers file (managed/managed.h). */         \
+    /* 1: the program has a log. 2: the program only sends messages. */                            \
+    X(managed, 0, 0, 2)                                                                            \
+    X(operation_faults, 0, 0, 100) /* faults that are aimed at its operations */                   \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
     X(logs, 1, 1, SIM_SHARDS_MAX)  /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */    \
@@ -254,7 +258,22 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     /* `amount` times, a file becomes unreadable, or is truncated or deleted. */                   \
     X(LOSE_FILE, "lose-file", OPERATOR, 4)                                                         \
-    X(FLIP_BIT, "flip-bit", OPERATOR, 12) /* `amount` is the number of flips */
+    X(FLIP_BIT, "flip-bit", OPERATOR, 12) /* `amount` is the number of flips */                    \
+    /* JOIN to RECOVER are recipes for a managed cluster (managed/recipes.h). */                   \
+    X(JOIN, "join", OPERATOR, 3) /* `amount` is an enum sim_join */                                \
+    X(JOIN_RACE, "join-race", OPERATOR, 0)                                                         \
+    X(JOIN_LATE, "join-late", OPERATOR, 0)                                                         \
+    X(JOIN_AND_DIE, "join-and-die", OPERATOR, 0)                                                   \
+    X(EXPEL, "expel", OPERATOR, 4) /* `amount` is an enum sim_removal */                           \
+    /* With amount=1, another machine is down during the rotation. */                              \
+    X(ROTATE, "rotate", OPERATOR, 1)                                                               \
+    /* The target's client is revoked, and gets a new grant. With amount=1, a machine is down */   \
+    /* at first. With amount=2, a recovery precedes the new grant. */                              \
+    X(REVOKE, "revoke", OPERATOR, 2)                                                               \
+    /* The target gets a new address. With amount=1, all machines do. With amount=2, all */        \
+    /* machines exchange their addresses. */                                                       \
+    X(READDRESS, "readdress", OPERATOR, 2)                                                         \
+    X(RECOVER, "recover", OPERATOR, 3) /* `amount` is an enum sim_recovery */
 
 enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,
@@ -310,9 +329,15 @@ static inline bool sim_action_is_rollout(enum sim_action action)
     return action >= SIM_DO_ROLL_OUT && action <= SIM_DO_CANARY;
 }
 
+static inline bool sim_action_is_managed(enum sim_action action)
+{
+    return action >= SIM_DO_JOIN && action <= SIM_DO_RECOVER;
+}
+
 static inline bool sim_action_has_role(enum sim_action action)
 {
-    return action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK;
+    return action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK ||
+           action == SIM_DO_JOIN;
 }
 
 /* Which calls the hosts make as background load. Bursts of appends and probes (workload.h) are made

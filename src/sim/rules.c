@@ -116,7 +116,7 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     bool is_removable = is_replica && may_exchange(cluster, role, ZMQNET_ROLE_NONE);
     bool is_replaceable =
         is_replica && has_spare_machine(cluster) && may_exchange(cluster, role, role);
-    if (is_sharded && is_meaningless_for_shards(step))
+    if (sim_action_is_managed(step->action) || (is_sharded && is_meaningless_for_shards(step)))
         return false;
 
     if (sim_action_is_rollout(step->action) &&

@@ -53,7 +53,13 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
              struct sim_outcome *outcome)
 {
     struct sim_plan fitted = *plan;
-    if (!sim_world.subject->open_log)
+    if (plan->managed && sim_world.subject->managed)
+        sim_world.subject = sim_world.subject->managed;
+    else
+        fitted.managed = 0;
+    if (fitted.managed)
+        sim_world.subject->fit(&fitted);
+    else if (!sim_world.subject->open_log)
         fitted.logs = 0;
     if (!sim_world.subject->is_built_in) {
         fitted.core = 0;
@@ -69,7 +75,8 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     sim_verdict_open(outcome, options->is_strict);
     sim_events_open(plan->seed);
     sim_world_open(&fitted);
-    sim_process_start(sim_world.console, console_main, NULL);
+    sim_process_start(sim_world.console,
+                      fitted.managed ? sim_world.subject->console_main : console_main, NULL);
     for (;;)
         sim_events_step();
 }

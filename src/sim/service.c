@@ -131,8 +131,7 @@ static bool has_recent_error(const struct sim_host *host)
     return sim_now_us() < since_us + last_calls_us + GIVE_UP_US;
 }
 
-/* A process may give up when the system has failed it, or when its files tell it to. */
-static void give_up(struct sim_host *host, int code, const char *text)
+void sim_service_give_up(struct sim_host *host, int code, const char *text)
 {
     bool has_found_damage = host->may_load_damage && code == ZMQNET_EPROTO;
     bool is_removed = code == ZMQNET_ENOPEER && (!host->listing.listed || host->is_listed_again);
@@ -174,7 +173,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     bool is_damage = event->kind == ZMQNET_RAFT_EVENT_CORRUPTION ||
                      strstr(event->text, "have not been applied yet");
     if (needs_restart && !host->now.terminate)
-        give_up(host, is_damage ? ZMQNET_EPROTO : ZMQNET_ECLOSED, event->text);
+        sim_service_give_up(host, is_damage ? ZMQNET_EPROTO : ZMQNET_ECLOSED, event->text);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
@@ -520,9 +519,19 @@ static void serve(struct sim_host *host)
     sim_thread_join(workload);
 }
 
+void sim_service_check_leaks(void)
+{
+    const struct sim_process *process = sim_this_process();
+    sim_thread_join_all(); /* look-ups of names end by themselves */
+    if (process->heap_bytes > 0)
+        SIM_FAIL(RESOURCES, sim_this_host(), "leaks %" PRIu64 " bytes", process->heap_bytes);
+    for (int fd = 0; fd < SIM_DESCRIPTORS_MAX; fd++)
+        if (process->descriptors[fd])
+            SIM_FAIL(RESOURCES, sim_this_host(), "leaks the descriptor %d", fd);
+}
+
 static void close_and_check(struct sim_host *host)
 {
-    const struct sim_process *process = host->now.process;
     if (sim_one_in(8))
         zmqnet_close(&host->now.node); /* either order works */
     for (unsigned log = first_opened(); log < end_of_opened(host); log++) {
@@ -535,13 +544,7 @@ static void close_and_check(struct sim_host *host)
     zmqnet_close(&host->now.node);
     sim_work_close(host);
     sim_world.subject->closed(host);
-
-    sim_thread_join_all(); /* look-ups of names end by themselves */
-    if (process->heap_bytes > 0)
-        SIM_FAIL(RESOURCES, host, "leaks %" PRIu64 " bytes", process->heap_bytes);
-    for (int fd = 0; fd < SIM_DESCRIPTORS_MAX; fd++)
-        if (process->descriptors[fd])
-            SIM_FAIL(RESOURCES, host, "leaks the descriptor %d", fd);
+    sim_service_check_leaks();
 }
 
 static void *service_main(void *arg)
@@ -563,7 +566,7 @@ static void *service_main(void *arg)
         serve(host);
         sim_note(SIM_STORY, host->name, "closes");
     } else {
-        give_up(host, rc, diag.text);
+        sim_service_give_up(host, rc, diag.text);
         sim_work_stop(host);
     }
     close_and_check(host);
@@ -600,7 +603,8 @@ static void start(struct sim_host *host)
     }
     sim_world.disturbed_us = sim_now_us();
     host->now = (struct sim_incarnation){
-        .process = sim_process_start(host->machine, service_main, host),
+        .process = sim_process_start(
+            host->machine, sim_is_managed() ? sim_world.subject->host_main : service_main, host),
         .started_us = sim_now_us(),
         .stop_snapshot_ms = draw_stop_snapshot_ms(),
         .version = host->version,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A subject is what the hosts run: a program, the calls that are made to it, and the checks of
- * both. There are two subjects. The built-in subject (main.c) tests zmqnet, and the subject in
- * user/ tests the program of a user.
+ * both. There are three subjects. The built-in subject (main.c) tests zmqnet with a peers file. The
+ * subject in managed/ tests managed clusters, and the subject in user/ tests the program of a user.
  */
 #ifndef ZN_SIM_SUBJECT_H
 #define ZN_SIM_SUBJECT_H
@@ -22,6 +22,14 @@ struct sim_subject {
      * made. */
     bool is_built_in;
     void (*draw)(struct sim_plan *plan, uint32_t seed);
+
+    /* The subject that runs instead of this one if the plan sets `managed`, or NULL. */
+    const struct sim_subject *managed;
+    /* Only that subject sets these three functions. They replace operator.c and the process of
+     * service.c, so of the members below it needs only `records`. */
+    void (*fit)(struct sim_plan *plan); /* resets the settings that the subject does not support */
+    void *(*console_main)(void *unused);
+    void *(*host_main)(void *host);
 
     /* The number of releases of the program. The operator installs them in the order 1, 2, ... */
     uint32_t releases;

@@ -28,6 +28,7 @@
     /* The time of entries follows a majority of the clocks, and only a reset sets it back. */     \
     X(TIME, "time")                                                                                \
     X(REVOKED_KEY, "revoked-key")                                                                  \
+    X(CLUSTER, "cluster") /* the rules of a managed cluster (managed/managed.h) */                 \
     X(FALSE_ALARM, "false-alarm")                                                                  \
     /* A real divergence raises an alarm that survives a restart, and no other replica receives */ \
     /* the diverged state. */                                                                      \

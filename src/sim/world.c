@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "base/names.h"
 #include "mesh/peers/placement.h"
 
 #define SHARDED_LOG "list"
@@ -55,6 +56,8 @@ void sim_world_open(const struct sim_plan *plan)
             host->logs[log] = (struct sim_host_log){.host = host, .number = log};
     }
     sim_world.console = machine_new("operator", plan);
+    if (sim_is_managed())
+        stpcpy(log_names[SIM_SYSTEM_LOG], ZN_SYSTEM_LOG);
     if (!sim_is_sharded())
         return;
     for (unsigned log = 0; log < plan->logs; log++)

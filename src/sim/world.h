@@ -5,7 +5,7 @@
  * nothing of zmqnet. The files here use the public API, and whitebox/ looks inside. Each calls
  * only files further down; `make tidy` checks the order.
  *
- *   main.c        the built-in subject (subject.h); user/ is the other subject
+ *   main.c        the built-in subject (subject.h); managed/ and user/ are the other subjects
  *   campaign.c    the command line
  *   shrink.c      finds a smaller plan that fails in the same way
  *   runner.c      runs plans, each in a real process of its own
@@ -48,6 +48,10 @@
 #include "sim/plan.h"
 #include "sim/rules.h"
 #include "sim/subject.h"
+
+/* In a managed cluster: the directory of a machine, and the number of the hidden system log. */
+#define SIM_MACHINE_DIR "/data/machine"
+#define SIM_SYSTEM_LOG 1
 
 /* A host's line in the operator's peers file. */
 struct sim_listing {
@@ -326,6 +330,8 @@ static inline bool sim_host_has_state(const struct sim_host *host)
     enum zmqnet_role role = host->listing.role;
     return host->listing.listed && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER);
 }
+
+static inline bool sim_is_managed(void) { return sim_world.plan->managed > 0; }
 
 static inline bool sim_is_sharded(void) { return sim_world.plan->shard_replicas > 0; }
 

@@ -10,6 +10,7 @@
 #include "os/fs.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/fs.h"
+#include "sim/managed/documents.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 
@@ -39,6 +40,8 @@ int __wrap_zn_fs_rename(int dir, const char *from, const char *to)
     const struct sim_inode *file = directory ? sim_directory_find(directory, from) : NULL;
     if (file && !sim_file_is_durable(file, 0, UINT64_MAX))
         SIM_FAIL(DURABILITY, sim_this_host(), "%s gets its name before it is durable", to);
+    if (sim_is_managed())
+        sim_documents_check_rename(dir, from, to);
     return __real_zn_fs_rename(dir, from, to);
 }
 

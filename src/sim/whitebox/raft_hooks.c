@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/names.h"
 #include "base/units.h"
 #include "disk/driver/internal.h"
 #include "log/group/admission_driver.h"
@@ -70,6 +71,18 @@ static const struct zn_group *group_of(const struct sim_host_log *at)
         handle = sharded ? sharded->log->groups[at->number] : NULL;
     }
     return handle ? handle->group : NULL;
+}
+
+/* The program never gets the handle of the system log. */
+SIM_WRAP(zn_log_open);
+int __wrap_zn_log_open(zmqnet_raft **raft, zmqnet_node *node,
+                       const struct zmqnet_raft_options *options, uint32_t shards_n,
+                       struct zn_log_server server, struct zmqnet_diag *diag)
+{
+    int rc = __real_zn_log_open(raft, node, options, shards_n, server, diag);
+    if (rc == 0 && options->name && zn_name_is_system_log(options->name))
+        sim_this_host()->logs[SIM_SYSTEM_LOG].raft = *raft;
+    return rc;
 }
 
 /* ---- shards that leave ---- */
@@ -351,7 +364,7 @@ static struct watched *watch(const struct zn_raft *r)
         at++;
         assert(at < host->logs + SIM_LOGS_MAX);
     }
-    if (!host->has_old_log)
+    if (!host->has_old_log && !sim_is_managed()) /* where one run has several clusters */
         check_one_log(at);
     of_host[at->number] = (struct watched){
         .at = at,

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Reads the files in which machines and clients store the cluster document, and checks each file
+ * that a machine stores:
+ *
+ *   - The file is durable before it gets its name, and that name is durable before a new process
+ *     uses the file.
+ *   - Each epoch and version of a cluster has one content.
+ *   - A machine never returns to an earlier version of its epoch.
+ */
+#ifndef ZN_SIM_MANAGED_DOCUMENTS_H
+#define ZN_SIM_MANAGED_DOCUMENTS_H
+
+#include <jansson.h>
+
+#include "sim/kernel/disk.h"
+#include "sim/managed/fleet.h"
+
+/* The parts of a document that the operator needs. All zero means that there is no document. */
+struct sim_document {
+    uint64_t epoch; /* a hash of the list of epochs */
+    uint64_t version;
+    uint64_t content;  /* a hash of the whole document; 0 at a client */
+    uint32_t machines; /* a bit for each host that the document lists */
+};
+
+/* Returns the document that is in the host's file now. */
+struct sim_document sim_documents_at(const struct sim_host *host);
+/* Returns the whole file, which must exist. Free it with json_decref(). */
+json_t *sim_documents_read(const struct sim_host *host);
+/* Checks the file `from`, which is about to be renamed to `to`. */
+void sim_documents_check_rename(int dir, const char *from, const char *to);
+/* Checks the file from which the calling process has just opened its machine. */
+void sim_documents_check_opened(void);
+/* Kills the victim as soon as `observer` stores a document that lists it. With an `observer` of
+ * NULL, any machine counts. */
+void sim_documents_kill_when_listed(struct sim_host *victim, const struct sim_host *observer);
+
+#endif

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/managed/operations.h"
+
+#include <string.h>
+
+#include "base/units.h"
+#include "sim/managed/program.h"
+#include "sim/service.h"
+#include "sim/verdict.h"
+
+#define TIMEOUT_MS 10000
+
+static const char *const kind_names[] = {
+#define X(name, text) text,
+    SIM_OPERATIONS(X)
+#undef X
+};
+
+static int meet(struct zmqnet_diag *diag)
+{
+    char texts[SIM_REPLICAS_MAX][32];
+    const char *addresses[SIM_REPLICAS_MAX];
+    size_t n = 0;
+    SIM_EACH_REPLICA (host) {
+        uint32_t address = host->machine->address;
+        if (!host->listing.listed || host == sim_this_host())
+            continue;
+        snprintf(texts[n], sizeof texts[n], "10.0.%u.%u", address >> 8 & 255, address & 255);
+        addresses[n] = texts[n];
+        n++;
+    }
+    return zmqnet_cluster_meet(SIM_MACHINE_DIR, addresses, n, TIMEOUT_MS, diag);
+}
+
+static int call(zmqnet_node *client)
+{
+    struct sim_host *host = sim_this_host();
+    struct sim_call *call = sim_ledger_call_new(host, sim_site_of(host)->credential);
+    zmqnet_receipt *receipt = NULL;
+    zmqnet_result *result = NULL;
+    int rc = sim_fleet_has_log()
+                 ? zmqnet_raft_submit(client, NULL, &call->id, sizeof call->id, NULL, &result)
+                 : zmqnet_broadcast(client, &call->id, sizeof call->id, NULL, &receipt);
+    if (result)
+        sim_managed_check_result(result, call);
+    zmqnet_result_free(&result);
+    zmqnet_receipt_free(&receipt);
+    return rc;
+}
+
+static int run_as_worker(struct sim_operation *op)
+{
+    zmqnet_node *client = NULL;
+    uint64_t index;
+    /* This client's loop rereads the machine's file whenever the machine has just written it. */
+    sim_this_process()->loop_reads_from_cache = true;
+    int rc = zmqnet_cluster_connect(&client, SIM_MACHINE_DIR, NULL, &op->diag);
+    if (rc == 0)
+        rc = zmqnet_start(client);
+    if (rc == 0 && op->kind == SIM_OPERATION_BACKUP)
+        rc = zmqnet_raft_backup(client, NULL, op->path, TIMEOUT_MS, &index, &op->diag);
+    else if (rc == 0)
+        rc = call(client);
+    zmqnet_close(&client);
+    return rc;
+}
+
+static int run(struct sim_operation *op)
+{
+    const char *dir = SIM_MACHINE_DIR;
+    struct zmqnet_diag *diag = &op->diag;
+    switch (op->kind) {
+    case SIM_OPERATION_INVITE:
+        return zmqnet_cluster_invite(dir, op->name, op->token, TIMEOUT_MS, diag);
+    case SIM_OPERATION_JOIN:
+        return zmqnet_cluster_join(dir, op->token, NULL, op->sets_aside, TIMEOUT_MS, diag);
+    case SIM_OPERATION_WAIT: return zmqnet_cluster_wait(dir, TIMEOUT_MS, diag);
+    case SIM_OPERATION_REMOVE:
+        return zmqnet_cluster_remove(dir, op->name, op->is_stolen, TIMEOUT_MS, diag);
+    case SIM_OPERATION_MEET: return meet(diag);
+    case SIM_OPERATION_ROTATE: return zmqnet_cluster_rotate(dir, TIMEOUT_MS, diag);
+    case SIM_OPERATION_GRANT:
+        return zmqnet_cluster_grant(dir, op->name, ZMQNET_RIGHT_SEND, op->path, TIMEOUT_MS, diag);
+    case SIM_OPERATION_REVOKE: return zmqnet_cluster_revoke(dir, op->name, TIMEOUT_MS, diag);
+    case SIM_OPERATION_RECOVER:
+        return zmqnet_cluster_recover(dir, op->path, 3 * TIMEOUT_MS, &op->recovery, diag);
+    case SIM_OPERATION_BACKUP:
+    case SIM_OPERATION_CALL: break;
+    }
+    return run_as_worker(op);
+}
+
+static void *operation_main(void *arg)
+{
+    struct sim_operation *op = arg;
+    op->rc = run(op);
+    if (op->rc != 0 && *op->token && strstr(op->diag.text, op->token))
+        SIM_FAIL(CLUSTER, sim_this_host(), "puts a token into an error message");
+    sim_service_check_leaks();
+    return NULL;
+}
+
+int sim_operation_try(struct sim_operation *op, struct sim_host *host)
+{
+    const char *kind = kind_names[op->kind];
+    struct sim_wait wait = sim_wait_for(host);
+    while (sim_machine_has(host->machine, SIM_FAULT_POWER_OFF))
+        sim_keep_waiting(&wait, "has no power");
+    op->rc = ZMQNET_EUNKNOWN;
+    op->diag = (struct zmqnet_diag){0};
+    sim_note(SIM_STORY, "OPERATOR", "%s$ %s %s", host->name, kind, op->name ? op->name : "");
+    const struct sim_process *process = sim_process_start(host->machine, operation_main, op);
+    wait = sim_wait_for(host);
+    while (sim_process_runs(process)) {
+        if (sim_is_overdue(&wait))
+            SIM_FAIL(DEADLINE, host, "`%s` does not return", kind);
+        sim_sleep(10 * ZN_MS);
+    }
+    sim_note(SIM_STORY, "OPERATOR", "%s$ %s: %s %s", host->name, kind, zmqnet_error_name(op->rc),
+             op->rc == 0 ? op->recovery.text : op->diag.text);
+    return op->rc;
+}
+
+void sim_operation_back_off(const struct sim_operation *op, uint64_t since_us)
+{
+    const struct sim_wait wait = {.since_us = since_us};
+    sim_keep_waiting(&wait, "`%s` keeps failing with %s: %s", kind_names[op->kind],
+                     zmqnet_error_name(op->rc), op->diag.text);
+}
+
+void sim_operation_finish(struct sim_operation *op, struct sim_host *host)
+{
+    uint64_t since_us = sim_now_us();
+    while (sim_operation_try(op, host ? host : sim_fleet_any(NULL)) != 0)
+        sim_operation_back_off(op, since_us);
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/managed/operator.h"
+
+#include <inttypes.h>
+
+#include "base/units.h"
+#include "sim/managed/documents.h"
+#include "sim/managed/operations.h"
+#include "sim/nemesis.h"
+#include "sim/service.h"
+#include "sim/verdict.h"
+
+void sim_managed_take_break(void)
+{
+    if (sim_one_in(2))
+        sim_sleep(sim_random_below(sim_world.recipe.for_ms + 1) * ZN_MS);
+}
+
+void sim_managed_aim_fault(struct sim_host *host)
+{
+    static const enum sim_action at_disk[] = {
+        SIM_DO_POWER_LOSS_AT_DISK, SIM_DO_POWER_LOSS_AT_DISK, SIM_DO_POWER_LOSS_IN_WRITE,
+        SIM_DO_KILL_AT_DISK,       SIM_DO_KILL_IN_WRITE,      SIM_DO_KILL_AFTER_FAILED_SYNC,
+    };
+    static const enum sim_action timed[] = {
+        SIM_DO_POWER_LOSS, SIM_DO_PARTITION,   SIM_DO_MUTE,           SIM_DO_PAUSE,
+        SIM_DO_NO_MEMORY,  SIM_DO_FULL_DISK,   SIM_DO_NO_DESCRIPTORS, SIM_DO_WRITE_ERRORS,
+        SIM_DO_HUNG_DISK,  SIM_DO_READ_ERRORS,
+    };
+    const struct sim_plan *plan = sim_world.plan;
+    if (!sim_world.in_recipe || sim_fleet.faults_aimed == plan->operation_faults || sim_one_in(4))
+        return;
+    sim_fleet.faults_aimed++;
+    struct sim_step fault = {.target = host->number, .role = ZMQNET_ROLE_MEMBER};
+    if (sim_one_in(3))
+        fault.target = sim_one_in(4) ? SIM_TARGET_ALL : sim_host_of_target(SIM_TARGET_ALL)->number;
+    uint32_t magnitude = 4u << sim_random_below(5);
+    fault.amount = 1 + sim_random_below(magnitude);
+    if (sim_one_in(2)) {
+        fault.action = at_disk[sim_random_below(SIM_COUNT(at_disk))];
+        fault.for_ms = sim_one_in(4) ? sim_random_below(5000) : 0;
+        sim_nemesis_strike_now(&fault);
+        return;
+    }
+    fault.action = timed[sim_random_below(SIM_COUNT(timed))];
+    fault.for_ms = sim_random_below(sim_one_in(2) ? 500 : 8000);
+    uint32_t step_us = 500 + plan->sync_us + plan->latency_us;
+    sim_aim_fault(&fault, sim_random_below(step_us << sim_random_below(7)));
+}
+
+/* ---- waiting ---- */
+
+static void await_calls_since(struct sim_host *host, uint64_t since_us)
+{
+    struct sim_site *site = sim_site_of(host);
+    const struct sim_wait wait = {host, since_us};
+    site->is_probed = true;
+    while (sim_fleet_has_log() && site->append.begun_us < since_us)
+        sim_keep_waiting(&wait, "no append succeeds");
+    while (site->broadcast.begun_us < since_us)
+        sim_keep_waiting(&wait, "no broadcast succeeds");
+    site->is_probed = false;
+}
+
+void sim_managed_await_calls(struct sim_host *host) { await_calls_since(host, sim_now_us()); }
+
+static bool takes_part(const struct sim_host *host)
+{
+    return host->listing.listed && sim_site_of(host)->credential->revoked_us == 0;
+}
+
+/* Returns a host whose document is not the final one yet, or NULL. */
+static const struct sim_host *find_laggard(void)
+{
+    struct sim_document newest = {0};
+    uint32_t machines = 0;
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed)
+            continue;
+        const struct sim_document document = sim_documents_at(host);
+        machines |= 1u << host->number;
+        if (document.version > newest.version)
+            newest = document;
+    }
+    SIM_EACH_HOST (host) {
+        if (!takes_part(host))
+            continue;
+        const struct sim_document document = sim_documents_at(host);
+        if (document.epoch != newest.epoch || document.version != newest.version ||
+            document.machines != machines)
+            return host;
+    }
+    return NULL;
+}
+
+static void check_calls(struct sim_host *host, uint64_t since_us)
+{
+    struct sim_site *site = sim_site_of(host);
+    const struct sim_wait wait = sim_wait_for(host);
+    await_calls_since(host, since_us);
+    while (site->broadcast.acks_needed != sim_fleet_count_machines()) {
+        sim_keep_waiting(&wait, "a broadcast to all needs %u acks", site->broadcast.acks_needed);
+        sim_managed_await_calls(host);
+    }
+    if (sim_fleet.log_id == 0)
+        sim_fleet.log_id = site->append.log_id;
+    if (site->append.log_id != sim_fleet.log_id)
+        SIM_FAIL(ONE_LOG, host, "appends to another log than the rest of its cluster");
+}
+
+void sim_managed_settle(void)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed)
+            sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_WAIT}, host);
+    struct sim_wait wait = sim_wait_for(NULL);
+    while ((wait.host = find_laggard()) != NULL)
+        sim_keep_waiting(&wait, "stays at version %" PRIu64 " of the document",
+                         sim_documents_at(wait.host).version);
+    uint64_t since_us = sim_now_us();
+    SIM_EACH_HOST (host)
+        sim_site_of(host)->is_probed = takes_part(host);
+    SIM_EACH_HOST (host)
+        if (takes_part(host))
+            check_calls(host, since_us);
+    sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
+}
+
+void sim_managed_await_fence(struct sim_host *host)
+{
+    const struct sim_wait wait = sim_wait_for(host);
+    while (sim_site_of(host)->fenced_us == 0)
+        sim_keep_waiting(&wait, "has left its cluster, but is not fenced");
+}
+
+/* ---- machines ---- */
+
+void sim_managed_wipe(struct sim_host *host)
+{
+    if (sim_one_in(2))
+        sim_service_stop(host);
+    sim_service_kill(host);
+    sim_note(SIM_STORY, host->name, "has an empty disk");
+    sim_disk_replace(host->machine->disk, "/data", true);
+    host->disks_lost++;
+    *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};
+}
+
+void sim_managed_unlist(struct sim_host *host)
+{
+    host->listing.listed = false;
+    host->logs[0].leads_term = 0;
+    sim_site_of(host)->may_be_fenced = true;
+}

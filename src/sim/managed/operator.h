@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/* What all recipes for a managed cluster need. The functions run at the console. */
+#ifndef ZN_SIM_MANAGED_OPERATOR_H
+#define ZN_SIM_MANAGED_OPERATOR_H
+
+#include "sim/managed/fleet.h"
+
+/* Waits for at most the `for` of the recipe's step. */
+void sim_managed_take_break(void);
+/* May arrange a fault for the next moment, at `host` or at other machines, if the plan has
+ * `operation_faults` left. */
+void sim_managed_aim_fault(struct sim_host *host);
+
+/* Waits until an append and a broadcast that begin from now on have succeeded at the host. */
+void sim_managed_await_calls(struct sim_host *host);
+/* Waits until the machines of the cluster are ready, all hosts have the same document, and calls
+ * succeed everywhere. Clients with a revoked key do not count. */
+void sim_managed_settle(void);
+void sim_managed_await_fence(struct sim_host *host);
+
+/* Stops the host, and gives it an empty disk. */
+void sim_managed_wipe(struct sim_host *host);
+/* Takes the host out of the operator's cluster. */
+void sim_managed_unlist(struct sim_host *host);
+
+#endif

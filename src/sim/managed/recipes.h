@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The recipes for a managed cluster. They run at the console, one at a time, while the faults
+ * continue. No recipe is ever skipped, because each first adds the machines that it needs. Each
+ * recipe starts and ends with a cluster that has settled. A machine outside of the cluster is then
+ * either empty or fenced.
+ */
+#ifndef ZN_SIM_MANAGED_RECIPES_H
+#define ZN_SIM_MANAGED_RECIPES_H
+
+#include "sim/managed/fleet.h"
+
+/* How a machine joins. For a fenced machine, only "at open" or "running" matters. */
+enum sim_join {
+    SIM_JOIN_AT_OPEN,
+    SIM_JOIN_RUNNING, /* its program may start to write during the join */
+    SIM_JOIN_RUNNING_WITH_DATA,
+    SIM_JOIN_AT_OPEN_WITH_DATA,
+};
+
+enum sim_removal {
+    SIM_REMOVAL_ALIVE,
+    SIM_REMOVAL_DEAD,
+    SIM_REMOVAL_SELF,
+    SIM_REMOVAL_STOLEN,
+    SIM_REMOVAL_OF_MAJORITY, /* it is refused at first, because another voter is down */
+};
+
+enum sim_recovery {
+    SIM_RECOVERY_AFTER_DEATHS,
+    SIM_RECOVERY_IN_PARTITION, /* the other machines keep running, and may keep serving */
+    SIM_RECOVERY_FROM_BACKUP,
+    SIM_RECOVERY_OF_SIBLINGS, /* two machines recover at once */
+};
+
+/* ---- joins.c ---- */
+
+void sim_managed_create(struct sim_host *host);
+/* Returns `host` if it is a machine outside of the cluster, and otherwise another such machine. */
+struct sim_host *sim_managed_outsider(struct sim_host *host);
+void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_join how);
+/* Adds machines until at least `n` have the role "member". */
+void sim_managed_grow_to(unsigned n);
+/* Two machines present the same token. */
+void sim_managed_join_race(struct sim_host *host);
+/* The clocks move by two hours between the invitation and the join. */
+void sim_managed_join_late(struct sim_host *host);
+/* The machine dies before it has caught up, and later returns or is removed. */
+void sim_managed_join_and_die(struct sim_host *host);
+/* Fails the run unless the token is refused. */
+void sim_managed_try_void_token(struct sim_host *host, const char *token, const char *why);
+
+/* ---- changes.c ---- */
+
+void sim_managed_remove(struct sim_host *host, enum sim_removal how);
+void sim_managed_rotate(struct sim_host *host, bool has_absentee);
+/* Starts the client with a new grant. */
+void sim_managed_grant(struct sim_host *client);
+/* The client keeps making calls with its revoked key. */
+void sim_managed_revoke(struct sim_host *client, bool has_absentee);
+void sim_managed_readdress(struct sim_host *host);
+void sim_managed_readdress_all(bool exchanges);
+
+/* ---- recoveries.c ---- */
+
+void sim_managed_recover(struct sim_host *host, enum sim_recovery how);
+
+#endif
