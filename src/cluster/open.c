@@ -344,7 +344,9 @@ static int find_state(struct opening *o)
     int rc = zn_state_load(state, cluster->dir, o->diag);
     if (rc < 0)
         return rc;
-    o->has_file = cluster->is_stored = rc == 0;
+    o->has_file = rc == 0;
+    /* The previous process may have died between renaming the file and syncing the directory. */
+    cluster->is_stored = o->has_file && zn_fs_fsync(cluster->dir_fd) == 0;
     o->had_unjoined_file = rc == 0 && state->standing == ZN_UNJOINED;
     if (state->standing == ZN_UNJOINED)
         return begin_state(o);
