@@ -98,7 +98,11 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
     if (node->follow.is_on && error == ZN_REFUSED_NOT)
         zn_follow_receive(node, from, &msg);
     if (is_guest || (msg.kind == ZN_CLUSTER && (node->manager || node->follow.is_on))) {
-        pass_to_manager(node, &event, msg.kind == ZN_CLUSTER ? msg.body : NULL);
+        /* Memory may have been short. A refusal would keep the sender from trying again. */
+        if (error == ZN_REFUSED_over_limit)
+            zn_transport_drop(node->transport, zn_return_connection(from));
+        else
+            pass_to_manager(node, &event, msg.kind == ZN_CLUSTER ? msg.body : NULL);
         zn_blob_drop(&msg.body);
         return !is_guest;
     }
