@@ -429,6 +429,9 @@ void zn_sync_meet(struct zn_cluster *cluster, const json_t *addresses, struct zn
                      "the port, and start that machine",
                      meet_text(addresses, i));
     }
+    /* After a crash, nobody would know an address that is not stored. */
+    if (answer->verdict == ZN_VERDICT_DONE && zn_cluster_install(cluster, &answer->diag) != 0)
+        answer->verdict = ZN_VERDICT_BLOCKED;
     round_close(&round);
 }
 
