@@ -265,8 +265,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(JOIN_LATE, "join-late", OPERATOR, 0)                                                         \
     X(JOIN_AND_DIE, "join-and-die", OPERATOR, 0)                                                   \
     X(EXPEL, "expel", OPERATOR, 4) /* `amount` is an enum sim_removal */                           \
-    /* With amount=1, another machine is down during the rotation. */                              \
-    X(ROTATE, "rotate", OPERATOR, 1)                                                               \
+    /* With amount=1, another machine is down meanwhile. With amount=2, all rotate at once. */     \
+    X(ROTATE, "rotate", OPERATOR, 2)                                                               \
     /* The target's client is revoked, and gets a new grant. With amount=1, a machine is down */   \
     /* at first. With amount=2, a recovery precedes the new grant. */                              \
     X(REVOKE, "revoke", OPERATOR, 2)                                                               \

@@ -100,6 +100,24 @@ void sim_managed_rotate(struct sim_host *host, bool has_absentee)
     sim_use_stolen_key(&key);
 }
 
+static void *rotate_main(void *host)
+{
+    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_ROTATE}, host);
+    return NULL;
+}
+
+void sim_managed_rotate_all(void)
+{
+    uintptr_t threads[SIM_REPLICAS_MAX] = {0};
+    sim_managed_grow_to(2);
+    sim_managed_aim_fault(sim_fleet_any(NULL));
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed)
+            threads[host->number] = sim_thread_start(rotate_main, host);
+    SIM_EACH_REPLICA (host)
+        sim_thread_join(threads[host->number]);
+}
+
 static char grant_names[SIM_HOSTS_MAX][32];
 
 static void copy_grant(const struct sim_host *from, const char *path, const struct sim_host *to)

@@ -54,6 +54,8 @@ void sim_managed_try_void_token(struct sim_host *host, const char *token, const 
 
 void sim_managed_remove(struct sim_host *host, enum sim_removal how);
 void sim_managed_rotate(struct sim_host *host, bool has_absentee);
+/* All machines rotate at once, so their edits compete. */
+void sim_managed_rotate_all(void);
 /* Starts the client with a new grant. */
 void sim_managed_grant(struct sim_host *client);
 /* The client keeps making calls with its revoked key. */

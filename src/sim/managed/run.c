@@ -48,7 +48,12 @@ static void *recipe_main(void *unused)
         target->is_replica && target->listing.listed ? target : sim_fleet_any(NULL);
     switch (step->action) {
     case SIM_DO_EXPEL: sim_managed_remove(host, step->amount); break;
-    case SIM_DO_ROTATE: sim_managed_rotate(host, step->amount == 1); break;
+    case SIM_DO_ROTATE:
+        if (step->amount == 2)
+            sim_managed_rotate_all();
+        else
+            sim_managed_rotate(host, step->amount == 1);
+        break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
         revoke_and_grant(target->is_replica ? &sim_world.hosts[SIM_REPLICAS_MAX] : target,
