@@ -65,8 +65,14 @@ static struct sim_document summarize(const struct sim_host *host, const struct s
         document.version = (uint64_t)json_integer_value(json_object_get(managed, "version"));
     }
     for (size_t i = 0; i < json_array_size(replicas); i++) {
-        const char *name = json_string_value(json_object_get(json_array_get(replicas, i), "name"));
-        document.machines |= 1u << sim_host_named(name)->number;
+        const json_t *replica = json_array_get(replicas, i);
+        const char *address = json_string_value(json_object_get(replica, "address"));
+        unsigned number =
+            sim_host_named(json_string_value(json_object_get(replica, "name")))->number;
+        unsigned high, low;
+        document.machines |= 1u << number;
+        if (sscanf(address, "10.0.%u.%u:", &high, &low) == 2)
+            document.addresses[number] = 10u << 24 | high << 8 | low;
     }
     const json_t *whole = json_object_get(json_object_get(managed, "state"), "document");
     assert(whole || !host->is_replica || document.epoch == 0);

@@ -22,6 +22,8 @@ struct sim_document {
     uint64_t version;
     uint64_t content;  /* a hash of the whole document; 0 at a client */
     uint32_t machines; /* a bit for each host that the document lists */
+    /* The address of each machine, as in struct sim_machine. 0 for a name or for loopback. */
+    uint32_t addresses[SIM_REPLICAS_MAX];
 };
 
 /* Returns the document that is in the host's file now. */

@@ -321,12 +321,15 @@ void sim_managed_join_and_die(struct sim_host *host)
 
     if (sim_one_in(2)) {
         sim_service_start(host);
-        if (await_join(host, &invitation).code != 0)
-            SIM_FAIL(CLUSTER, host, "cannot repeat its join: %s", site->refusal.text);
-        finish_join(host, ZMQNET_ROLE_MEMBER);
-    } else {
-        sim_operation_finish(
-            &(struct sim_operation){.kind = SIM_OPERATION_REMOVE, .name = host->name}, NULL);
-        sim_managed_wipe(host);
+        const struct zmqnet_diag refusal = await_join(host, &invitation);
+        if (refusal.code == 0) {
+            finish_join(host, ZMQNET_ROLE_MEMBER);
+            return;
+        }
+        sim_service_kill(host);
+        take_refusal(host, &invitation, &refusal);
     }
+    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_REMOVE, .name = host->name},
+                         NULL);
+    sim_managed_wipe(host);
 }

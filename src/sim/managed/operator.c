@@ -69,6 +69,16 @@ static bool takes_part(const struct sim_host *host)
     return host->listing.listed && sim_site_of(host)->credential->revoked_us == 0;
 }
 
+static bool has_stale_address(const struct sim_document *document)
+{
+    SIM_EACH_REPLICA (host) {
+        uint32_t address = document->addresses[host->number];
+        if (address != 0 && address != host->machine->address)
+            return true;
+    }
+    return false;
+}
+
 /* Returns a host whose document is not the final one yet, or NULL. */
 static const struct sim_host *find_laggard(void)
 {
@@ -87,7 +97,7 @@ static const struct sim_host *find_laggard(void)
             continue;
         const struct sim_document document = sim_documents_at(host);
         if (document.epoch != newest.epoch || document.version != newest.version ||
-            document.machines != machines)
+            document.machines != machines || has_stale_address(&document))
             return host;
     }
     return NULL;
@@ -115,7 +125,7 @@ void sim_managed_settle(void)
             sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_WAIT}, host);
     struct sim_wait wait = sim_wait_for(NULL);
     while ((wait.host = find_laggard()) != NULL)
-        sim_keep_waiting(&wait, "stays at version %" PRIu64 " of the document",
+        sim_keep_waiting(&wait, "keeps version %" PRIu64 " of the document, or a stale address",
                          sim_documents_at(wait.host).version);
     uint64_t since_us = sim_now_us();
     SIM_EACH_HOST (host)
