@@ -12,7 +12,8 @@
  *
  * Operations. An operation names a machine by its directory, and reaches the running replica
  * through the local socket there. So any thread of any process that may write to the directory can
- * call it, and no key can do so over the network. These rules apply to all operations:
+ * call it. Over the network, only the key of a machine can change the cluster, and no key of a
+ * client can. These rules apply to all operations:
  * dir         the directory of a running machine.
  * timeout_ms  how long the call may block, or 0 for ZMQNET_CLUSTER_TIMEOUT_MS.
  * diag        on failure, receives the problem and its remedy. It never contains a token. May be
@@ -24,8 +25,8 @@
  * ZMQNET_ENEVERSENT  no replica is running in `dir`
  * ZMQNET_ESTATE      the machine has not joined, has left, or does not listen on the network
  * ZMQNET_ENOQUORUM   too few machines are running for this change. Nothing was changed
- * ZMQNET_EUNKNOWN    the operation did not finish in time. It may still finish, and repeating it is
- *                    safe
+ * ZMQNET_EUNKNOWN    the operation did not finish in time. It may still finish. Repeating it is
+ *                    safe, unless its own comment says otherwise
  * ZMQNET_EDEADLK     the function was called from a callback
  */
 #ifndef ZMQNET_CLUSTER_H
@@ -204,7 +205,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_rotate(const char *dir, uint32_t ti
  * name       the client's name, which no machine and no other client may have.
  * right      what the client may do.
  * path       a new file, which only its owner can read, because it contains a secret key.
- * ZMQNET_ECONFIG also means that the name is taken, and ZMQNET_ESTATE that the file exists. */
+ * ZMQNET_ECONFIG also means that the name is taken, and ZMQNET_ESTATE that the file exists. After
+ * ZMQNET_EUNKNOWN, revoke the name before you grant it again. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_grant(const char *dir, const char *name,
                                                    enum zmqnet_right right, const char *path,
                                                    uint32_t timeout_ms, struct zmqnet_diag *diag);
@@ -242,7 +244,9 @@ struct zmqnet_recovery {
  * Errors:
  * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader
  * ZMQNET_ECONFIG  a log has no source, or this release cannot run on the data of a source
- * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data */
+ * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data
+ * ZMQNET_EUNKNOWN check the machine before you repeat the call, because a second recovery from a
+ *                 backup would undo the writes since the first one */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_recover(const char *dir, const char *backup,
                                                      uint32_t timeout_ms,
                                                      struct zmqnet_recovery *recovery,

@@ -47,7 +47,8 @@ static const char *const remedies[] = {
                              "replica. Otherwise, use the same peers file as that replica",
     [ZMQNET_CAUSE_OUR_KEY] =
         "check that the sender uses the right secret key (the zmqnet command takes it with --key). "
-        "Unless you have revoked that key, add its public key to the peers file of %s",
+        "Unless you have revoked that key, add its public key to the peers file of %s, or in a "
+        "managed cluster, grant a new one",
 };
 
 const char *zn_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])

@@ -6,6 +6,7 @@
  *     log/           the data directory of the program's logs
  *     cluster/       the data directory of the system log
  *     recovery/      during a recovery: the backups from which the logs continue
+ *     joining/       during a first join: empty logs, which stand in for those of another cluster
  *     aside-ID/      what `log` contained before a join or a recovery. Only people delete it
  *
  * The functions block.
@@ -20,6 +21,7 @@
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
+#define ZN_STAND_IN_DIR "joining"
 #define ZN_ASIDE_FORMAT "aside-%08x"
 
 struct zn_path {

@@ -94,6 +94,7 @@ struct zn_cluster {
     char dir[PATH_MAX];
     int dir_fd; /* holds the lock */
     struct zn_path log_dir, recovery_dir;
+    bool has_stand_in_logs; /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
     /* NULL for a new cluster of one that does not listen on the network. Its document cannot

@@ -327,7 +327,8 @@ static void enter(const struct joining *j, const struct zn_document *document)
     struct zn_cluster *cluster = j->cluster;
     struct zn_machine_state *state = &cluster->state;
     /* A machine that has never had a role has no data, so its node can simply continue. */
-    if (state->standing != ZN_UNJOINED || strcmp(state->name, j->name) != 0)
+    if (state->standing != ZN_UNJOINED || cluster->has_stand_in_logs ||
+        strcmp(state->name, j->name) != 0)
         state->aside_id = zn_rand_incarnation();
     state->standing = ZN_JOINED;
     state->document = *document;

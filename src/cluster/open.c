@@ -6,6 +6,7 @@
 #include "base/errors.h"
 #include "cluster/internal.h"
 #include "disk/files/datadir.h"
+#include "disk/files/names.h"
 #include "mesh/peers/keyed.h"
 #include "os/entropy.h"
 #include "os/file.h"
@@ -34,10 +35,11 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
 {
     struct zn_cluster *cluster = arg;
     const char *name = options->name ? options->name : "";
+    const struct zn_path expected = zn_path_in(cluster->dir, ZN_MACHINE_LOGS);
     char given[PATH_MAX];
-    if (options->data_dir && (zn_file_absolute(options->data_dir, given) != 0 ||
-                              strcmp(given, cluster->log_dir.text) != 0))
-        return zn_error_set_for_path(diag, ZMQNET_EINVAL, cluster->log_dir.text,
+    if (options->data_dir &&
+        (zn_file_absolute(options->data_dir, given) != 0 || strcmp(given, expected.text) != 0))
+        return zn_error_set_for_path(diag, ZMQNET_EINVAL, expected.text,
                                      " is the data directory of every log of this machine. Leave "
                                      "the log's own `data_dir` unset");
     if (options->create_shard)
@@ -216,6 +218,8 @@ static int finish_moves(const struct opening *o)
         state->aside_id != 0 ? zn_machine_set_logs_aside(cluster->dir_fd, state->aside_id) : 0;
     if (error == 0)
         error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
+    if (error == 0)
+        error = zn_machine_delete_tree(cluster->dir_fd, ZN_STAND_IN_DIR);
     if (error != 0)
         return fail_in_directory(o, error);
     if (state->aside_id != 0)
@@ -254,6 +258,11 @@ static int begin_state(struct opening *o)
     bool joins = cluster->first_join.token != NULL;
     enum zn_logs_found found;
     o->has_file = false;
+    if (zn_fs_access(zn_path_in(cluster->dir, ZN_MANIFEST_NAME).text) == 0)
+        return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
+                                     " is the data directory of a replica of a peers file. Nothing "
+                                     "was changed. Choose another directory. To keep the data, "
+                                     "restore a backup there");
     if (zn_machine_find_logs(cluster->dir, &found, o->diag) != 0)
         return o->diag->code;
     if (found == ZN_FOUND_SHARED_LOGS && !(joins && o->options.set_aside))
@@ -271,11 +280,12 @@ static int begin_state(struct opening *o)
     else if (!state->name[0])
         default_name(state->name);
     state->resets_system_log = true;
-    if (found == ZN_FOUND_SHARED_LOGS) {
-        /* These logs must not run before the join, so they cannot wait for its commit. */
-        state->aside_id = zn_rand_incarnation();
-    } else if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
-        /* Empty logs remember the name of an earlier attempt to join. */
+    /* Logs that have other members must neither run nor be set aside before the join commits. */
+    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS;
+    if (cluster->has_stand_in_logs)
+        cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);
+    /* Empty logs remember the name of an earlier attempt to join. */
+    if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
         int error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_LOGS);
         if (error != 0)
             return fail_in_directory(o, error);
@@ -344,7 +354,8 @@ static int find_state(struct opening *o)
     int rc = zn_state_load(state, cluster->dir, o->diag);
     if (rc < 0)
         return rc;
-    o->has_file = cluster->is_stored = rc == 0;
+    o->has_file = rc == 0;
+    cluster->is_stored = rc == 0 && !zn_state_needs_repair(cluster->dir);
     o->had_unjoined_file = rc == 0 && state->standing == ZN_UNJOINED;
     if (state->standing == ZN_UNJOINED)
         return begin_state(o);

@@ -191,7 +191,7 @@ static int use_backup(struct recovering *r, size_t log, const char *path)
     if (rc != 0)
         return rc;
     say(r,
-        "The data of %s is that of the backup, which ends at entry %" PRIu64
+        "The data of %s comes from the backup, which ends at entry %" PRIu64
         ". All later writes are lost.",
         title_of(r->logs[log]), index);
     r->report.may_have_lost_writes = true;
@@ -237,9 +237,11 @@ static int use_given_backups(struct recovering *r)
 static int fetch_from_survivors(struct recovering *r, size_t log, zmqnet_node *client,
                                 char via[ZN_NAME_MAX + 1])
 {
+    const struct zn_log_view *view = zn_view_find(&r->cluster->view, name_of(r->logs[log]));
     struct zn_backup b = {.options = {.node = client,
                                       .log = name_of(r->logs[log]),
                                       .survivors = true,
+                                      .is_leaderless = view && view->leader < 0,
                                       .is_cancelled = is_cancelled,
                                       .arg = r}};
     struct zn_destination to;
@@ -278,7 +280,7 @@ static int use_survivors(struct recovering *r, size_t log)
         return rc;
     size_t self = (size_t)zn_document_find(document, cluster->state.name);
     bool is_complete = view && zn_view_has_all_writes(document, view, self);
-    say(r, "The data of %s is that of %s. %s", title_of(r->logs[log]), via,
+    say(r, "The data of %s comes from %s. %s", title_of(r->logs[log]), via,
         is_complete
             ? "No acknowledged write is lost, unless this machine was reverted to an older state."
             : "The last writes are lost if only the missing machines had stored them.");
@@ -331,15 +333,22 @@ static void drop_other_machines(struct recovering *r)
         zn_names_add(names, machine->name);
         r->report.dropped_n++;
     }
+    uint64_t others = ~zn_machine_bit((size_t)(self - document->machines));
+    bool are_majority =
+        zn_machine_is_leaving(self) ||
+        zn_is_majority(others, zn_document_with_role(document, ZMQNET_ROLE_MEMBER) |
+                                   zn_document_with_role(document, ZMQNET_ROLE_WITNESS));
     if (r->report.dropped_n == 0)
         say(r, "This machine was alone, so the recovery fences nobody. If other machines still "
                "serve this data, stop them yourself.");
     else
         say(r,
             "These machines were dropped: %s. Each stops when it reaches this machine, and then "
-            "needs a new token. Until then, a majority of them may keep serving the old data. If "
-            "machines were reverted to snapshots, repeat your latest revocations.",
-            names);
+            "needs a new token.%s If machines were reverted to snapshots, repeat your latest "
+            "revocations.",
+            names,
+            are_majority ? " Until then, they may keep serving the old data among themselves."
+                         : "");
 }
 
 static int begin_epoch(struct recovering *r)
@@ -354,7 +363,10 @@ static int begin_epoch(struct recovering *r)
     state->restores = true;
     say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
         (unsigned)state->aside_id);
-    zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered", "%s", r->report.text);
+    zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered",
+                   "dropped=%" PRIu32 " may_have_lost_writes=%s directory=" ZN_ASIDE_FORMAT,
+                   r->report.dropped_n, r->report.may_have_lost_writes ? "yes" : "no",
+                   (unsigned)state->aside_id);
     /* The thread repeats a failed write, so the recovery will still finish. */
     return zn_cluster_commit(cluster, r->diag) == 0 ? 0 : (r->diag->code = ZMQNET_EUNKNOWN);
 }

@@ -63,6 +63,10 @@ int zn_state_peers(const struct zn_machine_state *state, zmqnet_peers **peers)
 
 /* ---- writing ---- */
 
+/* In the order in which they are written. */
+static const char *const files[] = {COPY, ZN_MACHINE_FILE};
+#define FILES_N (sizeof files / sizeof *files)
+
 static json_t *dropped_to_json(const struct zn_machine_state *state)
 {
     json_t *list = json_array();
@@ -106,16 +110,15 @@ static json_t *state_to_json(const struct zn_machine_state *state)
 
 int zn_state_store(const struct zn_machine_state *state, const char *dir)
 {
-    static const char *const names[] = {COPY, ZN_MACHINE_FILE};
     json_t *root = peers_of(state);
     json_t *managed = json_object_get(root, ZN_MANAGED_MEMBER);
     int error = 0;
     if (json_object_set_new(managed, "machine", json_string(state->name)) != 0 ||
         json_object_set_new(managed, "state", state_to_json(state)) != 0)
         error = ENOMEM;
-    for (size_t i = 0; i < 2 && error == 0; i++) {
+    for (size_t i = 0; i < FILES_N && error == 0; i++) {
         char path[PATH_MAX + sizeof "/" COPY];
-        snprintf(path, sizeof path, "%s/%s", dir, names[i]);
+        snprintf(path, sizeof path, "%s/%s", dir, files[i]);
         error = zn_keyed_peers_write(path, root, state->keys->secret_key);
     }
     json_decref(root);
@@ -229,6 +232,22 @@ static int load_file(struct zn_machine_state *state, const char *dir, const char
                                  "continues with its data, and any other machine must join again");
 }
 
+bool zn_state_needs_repair(const char *dir)
+{
+    bool is_damaged = false;
+    for (size_t i = 0; i < FILES_N; i++) {
+        char path[PATH_MAX + sizeof "/" COPY];
+        uint8_t secret_key[ZN_KEY_BYTES];
+        struct zmqnet_diag unread;
+        json_t *root;
+        snprintf(path, sizeof path, "%s/%s", dir, files[i]);
+        is_damaged |= zn_keyed_peers_read(path, &root, secret_key, &unread) != 0;
+        json_decref(root);
+        zn_secret_wipe(secret_key, sizeof secret_key);
+    }
+    return is_damaged;
+}
+
 int zn_state_load(struct zn_machine_state *state, const char *dir, struct zmqnet_diag *diag)
 {
     struct zmqnet_diag of_file, of_copy;
@@ -237,10 +256,8 @@ int zn_state_load(struct zn_machine_state *state, const char *dir, struct zmqnet
         return 0;
     bool may_be_damaged = rc == 1 || rc == ZMQNET_ECONFIG || rc == ZMQNET_ESYSTEM;
     int copy_rc = may_be_damaged ? load_file(state, dir, COPY, &of_copy) : 1;
-    if (copy_rc == 0) {
-        (void)zn_state_store(state, dir); /* the clients read only the original */
+    if (copy_rc == 0)
         return 0;
-    }
     zn_state_clear(state);
     memset(state, 0, sizeof *state);
     if (rc == 1 && copy_rc == 1)

@@ -287,6 +287,8 @@ static void take_steps(struct zn_cluster *cluster, struct schedule *schedule)
         schedule->version = cluster->state.document.lineage.version;
         schedule->step_us = 0;
         schedule->step_interval_us = ZN_REPEAT_US;
+        if (cluster->sibling[0]) /* it may just have joined */
+            schedule->probe_us = 0;
     }
     if (zn_clock_us() < schedule->step_us)
         return;

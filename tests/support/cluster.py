@@ -76,7 +76,9 @@ class Managed:
         def succeeds():
             nonlocal done
             done = self.at(at, "cluster", *args)
-            assert done.code == 0 or "cannot take part" in done.err or "not stored" in done.err, done
+            assert (
+                done.code == 0 or "cannot take part" in done.err or "not stored" in done.err
+            ), done
             return done.code == 0
 
         wait_until(succeeds, 30, f"{args[0]} succeeds")
@@ -158,6 +160,26 @@ class Managed:
 
 class Cluster(Managed, Mesh):
     """with Cluster() as cluster: no machine runs yet."""
+
+
+class Counters(Cluster):
+    """The machines run examples/service_counter.c."""
+
+    def launch(self, name, *_, token=None):
+        variables = {"NAME": name, "DATA": name, "LISTEN": self.listen(name), "JOIN": token or ""}
+        variables = {f"ZMQNET_{key}": value for key, value in variables.items()}
+        self.adopt(name, self.spawn(env.BUILD / "service-counter", extra_env=variables))
+        return self.procs[name]
+
+    def begin(self, name, *_, token=None):
+        self.launch(name, token=token)
+        wait_until(lambda: self.at(name, "status", "--json").json.get("health"), 30, f"{name} runs")
+
+    def count(self, at="alpha"):
+        """Return the next number."""
+        done = self.at(at, "send", "--ordered", "--json", "-t", "40s", "next")
+        assert done.code == 0, done
+        return int(done.json["reply"])
 
 
 class NetnsCluster(Managed, NetnsMesh):

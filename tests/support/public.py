@@ -5,7 +5,14 @@ import pathlib
 import re
 
 INCLUDE = pathlib.Path(__file__).resolve().parents[2] / "include"
-HEADERS = ("zmqnet.h", "zmqnet_raft.h", "zmqnet_service.h", "zmqnet_cluster.h", "zmqnet_health.h", "zmqnet_http.h")
+HEADERS = (
+    "zmqnet.h",
+    "zmqnet_raft.h",
+    "zmqnet_service.h",
+    "zmqnet_cluster.h",
+    "zmqnet_health.h",
+    "zmqnet_http.h",
+)
 
 
 def _source():

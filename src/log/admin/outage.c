@@ -115,9 +115,9 @@ void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n)
     ZN_ADVISE(f, "Start or repair the other machines, and keep their data directories. Writes then "
                  "resume by themselves.");
     if (f->is_managed)
-        ZN_ADVISE(
-            f,
-            "If they are lost for good, run this at a remaining machine: zmqnet cluster recover");
+        ZN_ADVISE(f,
+                  "If they run at new addresses, run: zmqnet cluster meet ADDRESS... Only if they "
+                  "are lost for good, run this at a remaining machine: zmqnet cluster recover");
 }
 
 static void report_no_space(struct zn_findings *f)

@@ -555,6 +555,10 @@ int zn_backup_choose(struct zn_backup *b)
     if (b->options.prepared.index != 0 && is_reachable(b, b->options.prepared.replica))
         return choose_prepared(b);
     int rc = open_series(b);
+    if (rc == 0 && b->options.is_leaderless) {
+        rc = choose_survivor(b, b->sources.peers);
+        return rc != 0 ? rc : settle_on_source(b);
+    }
     if (rc == 0)
         rc = connect_to(b, b->options.from);
     if (rc == 0)

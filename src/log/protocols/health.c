@@ -115,6 +115,8 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
 {
     if (facts->is_stopped)
         return ZN_UNREADY_STOPPED;
+    if (facts->is_suspended)
+        return ZN_UNREADY_SUSPENDED;
     if (facts->is_in_conflict)
         return ZN_UNREADY_CONFLICT;
     if (facts->is_disk_failing)
@@ -147,7 +149,7 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
 {
     return has_usable_state(facts) && health->state != ZN_HEALTH_STARTING &&
            knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck &&
-           !facts->is_replaying && !facts->is_in_conflict;
+           !facts->is_replaying && !facts->is_in_conflict && !facts->is_suspended;
 }
 
 /* ---- health reports ---- */

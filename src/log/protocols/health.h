@@ -72,6 +72,7 @@ struct zn_health_facts {
     bool is_stopped;       /* the log has stopped, or is about to */
     bool is_stopping;      /* a clean stop is announced; the log may still serve */
     bool is_diverged;      /* the state contradicts a majority, or the replica's own record */
+    bool is_suspended;     /* the machine is joining, recovering or fenced */
     bool is_in_conflict;   /* the log is in conflict with an unrelated log (identity.h) */
     bool is_replaying;     /* the results of the replay are not checked yet */
     bool cannot_apply;
@@ -95,6 +96,7 @@ void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
 /* Why a replica is not ready: name, text. */
 #define ZN_UNREADY(X)                                                                              \
     X(STOPPED, "the log has stopped")                                                              \
+    X(SUSPENDED, "its machine is joining, recovering or fenced")                                   \
     X(CONFLICT, "another replica has an unrelated log")                                            \
     X(DISK, "its disk is full, failing or hanging")                                                \
     X(NO_MAJORITY, "it cannot reach a majority of the members")                                    \

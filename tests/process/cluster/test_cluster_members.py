@@ -6,6 +6,8 @@ import socket
 import pytest
 
 from support.cluster import Cluster
+from support.log import Log
+from support.proc import zmqnet
 from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(90)
@@ -43,7 +45,7 @@ def test_the_default_name_is_the_host_name():
 
 def test_a_directory_without_a_cluster_needs_create_or_a_token():
     with Cluster(1) as cluster:
-        assert "peers.json" in cluster.refusal("alpha", "-n", "alpha")
+        assert "Add --create" in cluster.refusal("alpha", "-n", "alpha")
         assert not (cluster.dir / "alpha").exists()
 
 
@@ -154,6 +156,36 @@ def test_a_failed_join_leaves_a_running_machine_as_it_was():
         assert "no machine of the cluster answers" in error
         cluster.append("two", at="bravo")
         assert cluster.texts("bravo") == ["one", "two"] and not cluster.set_aside("bravo")
+
+
+def test_the_logs_of_another_cluster_are_set_aside_only_after_the_join_has_committed():
+    """Here the machine has lost its file and the copy."""
+    with Cluster() as cluster:
+        cluster.form()
+        cluster.append("one")
+        cluster.kill("charlie")
+        for file in (cluster.dir / "charlie").glob("cluster*.json"):
+            file.unlink()
+        token = cluster.invite()
+        assert "has other members" in cluster.refusal("charlie", "-n", "charlie", token=token)
+        assert "is taken" in cluster.refusal("charlie", "-n", "charlie", "--set-aside", token=token)
+        assert not cluster.set_aside("charlie")
+
+        cluster.operate("remove", "charlie")
+        cluster.begin("charlie", "-n", "charlie", "--set-aside", token=token)
+        cluster.wait_applied("one", "charlie")
+        [previous] = cluster.set_aside("charlie")
+        assert any(b"alpha" in file.read_bytes() for file in previous.glob("wal-*"))
+        assert not (cluster.dir / "charlie/joining").exists()
+
+
+def test_the_data_directory_of_a_peers_file_is_refused():
+    with Log(1) as log:
+        log.begin("alpha")
+        log.finish()
+        refused = zmqnet("serve", "--create", "--data", log.dir / "alpha")
+        assert refused.code != 0 and "a replica of a peers file" in refused.err, refused
+        assert not (log.dir / "alpha/cluster.json").exists()
 
 
 def test_a_member_of_a_larger_cluster_must_leave_it_first():

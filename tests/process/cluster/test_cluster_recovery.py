@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from support import env
-from support.cluster import Cluster
+from support.cluster import Counters
 from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
@@ -16,50 +16,46 @@ def recover(cluster, *args, at="alpha"):
     return cluster.operate("recover", "--json", *args, at=at).json
 
 
-def count(cluster, at="alpha"):
-    """Append an entry, and return how many entries the state machine has then applied."""
-    done = cluster.at(at, "send", "--ordered", "--json", "-t", "40s", "count")
-    assert done.code == 0, done
-    return int(done.json["reply"])
-
-
 def wait_fenced(cluster, name):
-    wait_until(lambda: cluster.procs[name].err.matching("cluster.fenced"), 30, f"{name} is fenced")
+    wait_until(
+        lambda: cluster.procs[name].err.matching("with a new token|with that token"),
+        30,
+        f"{name} is fenced",
+    )
     cluster.reports("superseded", name, "token", True, cluster.health_at(name))
 
 
 def test_a_cluster_with_a_majority_refuses_to_recover():
-    with Cluster() as cluster:
+    with Counters() as cluster:
         cluster.form()
         cluster.kill("charlie")
-        cluster.append("one")
+        cluster.count()
         assert "still has a majority" in cluster.fails("recover")
-        cluster.append("two")
+        cluster.count()
 
 
 @pytest.mark.parametrize("survivor", ["alpha", "bravo"])
 def test_either_of_two_machines_recovers_without_a_loss(survivor):
-    with Cluster(2) as cluster:
+    with Counters(2) as cluster:
         cluster.form(2)
-        assert count(cluster) == 1
+        assert cluster.count() == 1
         [lost] = set(cluster.names) - {survivor}
         cluster.kill(lost)
         cluster.reports("no_majority", remedy="cluster recover", source=cluster.health_at(survivor))
         report = recover(cluster, at=survivor)
         assert not report["may_have_lost_writes"] and report["dropped"] == 1
-        assert count(cluster, survivor) == 2
+        assert cluster.count(survivor) == 2
 
 
 def test_an_old_majority_that_returns_is_fenced_and_joins_again():
-    with Cluster() as cluster:
+    with Counters() as cluster:
         cluster.form()
-        assert count(cluster) == 1
-        cluster.wait_applied("count", "alpha")
+        assert cluster.count() == 1
         for name in "bravo", "charlie":
             cluster.kill(name)
         report = recover(cluster)
-        assert report["may_have_lost_writes"] and "bravo, charlie" in report["text"]
-        assert count(cluster) == 2
+        assert report["may_have_lost_writes"] and report["dropped"] == 2
+        assert cluster.count() == 2
 
         for name in "bravo", "charlie":
             cluster.launch(name)
@@ -75,11 +71,11 @@ def test_an_old_majority_that_returns_is_fenced_and_joins_again():
         for name in "bravo", "charlie":
             cluster.operate("join", cluster.invite(), at=name)
         cluster.wait_members(*cluster.names)
-        assert count(cluster, "charlie") == 3
+        assert cluster.count("charlie") == 3
 
 
 def test_two_recoveries_report_each_other_and_fence_nobody():
-    with Cluster(2) as cluster:
+    with Counters(2) as cluster:
         cluster.form(2)
         cluster.kill("bravo")
         recover(cluster)
@@ -88,7 +84,7 @@ def test_two_recoveries_report_each_other_and_fence_nobody():
         recover(cluster, at="bravo")
         cluster.begin("alpha")
         cluster.reports("split_cluster", remedy="bravo has also recovered", needs_person=True)
-        assert [count(cluster, name) for name in cluster.names] == [1, 1]
+        assert [cluster.count(name) for name in cluster.names] == [1, 1]
 
         cluster.operate("join", cluster.invite(), "--set-aside", at="bravo")
         wait_until(
@@ -103,58 +99,58 @@ def test_a_recovery_from_a_backup_keeps_the_clients_and_the_revocations():
         args = "-p", f"{client}.json", "send", "--ordered", "-t", "3s", client
         return cluster.run_at("alpha", env.ZMQNET, *args).code == 0
 
-    with Cluster(2) as cluster:
+    with Counters(2) as cluster:
         cluster.form(2)
         cluster.operate("grant", "revoked", "revoked.json")
-        assert count(cluster) == 1
+        assert cluster.count() == 1
         assert cluster.at("alpha", "backup", "one.backup").code == 0
         cluster.operate("revoke", "revoked")
         cluster.operate("grant", "later", "later.json")
-        assert count(cluster) == 2
+        assert cluster.count() == 2
 
         report = recover(cluster, "one.backup")
         assert report["may_have_lost_writes"] and "later writes are lost" in report["text"]
-        assert count(cluster) == 2
+        assert cluster.count() == 2
         wait_fenced(cluster, "bravo")
         wait_until(lambda: sends("later"), 30, "the client follows")
         assert not sends("revoked")
 
 
 def test_a_bad_backup_changes_nothing():
-    with Cluster(2) as cluster:
+    with Counters(2) as cluster:
         cluster.form(2)
-        assert count(cluster) == 1
+        assert cluster.count() == 1
         assert cluster.at("alpha", "backup", "one.backup").code == 0
         path = cluster.dir / "one.backup"
         path.write_bytes(path.read_bytes()[:-1])
         for backup in "one.backup", "missing.backup":
             assert "Nothing was changed" in cluster.fails("recover", backup)
-        assert count(cluster, "bravo") == 2 and not cluster.set_aside("alpha")
+        assert cluster.count("bravo") == 2 and not cluster.set_aside("alpha")
 
 
 def test_a_recovery_on_an_empty_machine_fences_nobody_and_says_so():
-    with Cluster() as cluster:
+    with Counters() as cluster:
         cluster.form(2)
-        assert count(cluster) == 1
+        assert cluster.count() == 1
         assert cluster.at("alpha", "backup", "one.backup").code == 0
         cluster.create("charlie")
         report = recover(cluster, "one.backup", at="charlie")
         assert report["dropped"] == 0 and "fences nobody" in report["text"]
         assert cluster.state("charlie")["id"] != cluster.state("alpha")["id"]
-        assert [count(cluster, name) for name in cluster.names] == [2, 3, 2]
+        assert [cluster.count(name) for name in cluster.names] == [2, 3, 2]
 
 
 def test_machines_that_were_all_reverted_to_snapshots_recover():
     """The snapshots are from different moments, and are restored as copies of the files."""
-    with Cluster() as cluster:
+    with Counters() as cluster:
         cluster.form()
         for name in cluster.names:
-            count(cluster)
+            cluster.count()
             cluster.pause(name)
             shutil.copytree(cluster.dir / name, cluster.dir / f"{name}.snapshot", ignore=sockets)
             cluster.resume(name)
         assert cluster.at("alpha", "backup", "three.backup").code == 0
-        count(cluster)
+        cluster.count()
         for name in cluster.names:
             cluster.kill(name)
             shutil.rmtree(cluster.dir / name)
@@ -162,7 +158,7 @@ def test_machines_that_were_all_reverted_to_snapshots_recover():
         for name in cluster.names:
             cluster.begin(name)
         recover(cluster, "three.backup")
-        assert count(cluster) == 4
+        assert cluster.count() == 4
         for name in "bravo", "charlie":
             wait_fenced(cluster, name)
 

@@ -50,7 +50,7 @@ def mesh_requests():
     """Every kind, for the handler and for each log, under the name of a machine."""
     proto = wire.proto()
     payloads = [(0, MARK.encode())]
-    payloads += [(wire.LOG_CHANNEL, m) for m in log_requests() + log_requests(name=SYSTEM_LOG)]
+    payloads += [(wire.LOG_CHANNEL, m) for m in log_requests() + log_requests(log=SYSTEM_LOG)]
     for kind in proto.Kind.values():
         carries = kind in (proto.REQUEST, proto.SUBMIT, proto.LONG_POLL)
         for channel, message in payloads if carries else payloads[:1]:
@@ -165,7 +165,7 @@ def test_no_key_reaches_the_system_log_on_any_route(owner):
         version = cluster.state("alpha")["version"]
         with connect(cluster, secret_key) as client:
             for target in "alpha", "bravo":
-                for message in log_requests(name=SYSTEM_LOG):
+                for message in log_requests(log=SYSTEM_LOG):
                     fields = {"message": message, "channel": wire.LOG_CHANNEL, "target": target}
                     answer = client.ask(client.submit_body("", budget_ms=20_000, **fields), 25)
                     code = wire.log_response(answer).status if answer.deliveries else answer.code

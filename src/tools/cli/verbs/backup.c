@@ -95,6 +95,10 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "%s: no backup was made, because its state differs from that of most "
                        "members or from its own earlier results",
                        via);
+    else if (result == ZMQNET_ECLUSTER)
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED,
+                       "use another machine. To back up this machine anyway, select it with -n",
+                       "%s: no backup was made, because it is joining, recovering or fenced", via);
     else if (result == ZMQNET_ECONFLICT)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED,
                        "to back up one of the logs, select one of its replicas with -n",

@@ -63,7 +63,8 @@ static int join(struct invocation *call)
 
 static int remove_machine(struct invocation *call)
 {
-    TELL(call, "%s is removed, and its key is retired\n", call->args[0]);
+    TELL(call, "%s is removed, and its key is retired%s\n", call->args[0],
+         call->o->stolen ? " at every machine. All invitations are cancelled" : "");
     return zmqnet_cluster_remove(call->o->data, call->args[0], call->o->stolen, call->timeout_ms,
                                  &call->diag);
 }

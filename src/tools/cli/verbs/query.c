@@ -151,6 +151,7 @@ static bool is_transient(const zmqnet_result *r)
     case ZMQNET_EUNKNOWN:
     case ZMQNET_EFULL:
     case ZMQNET_ECONFLICT:
+    case ZMQNET_ECLUSTER:
     case ZMQNET_EDIVERGED:
     case ZMQNET_EAPPLY: return true;
     default: return false;

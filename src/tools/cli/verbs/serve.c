@@ -34,6 +34,7 @@
 #include "cluster/directory.h"
 #include "log/backup/schedule.h"
 #include "mesh/peers/managed.h"
+#include "mesh/wire/status_fields.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
@@ -359,18 +360,35 @@ static int open_machine(struct server *s, const struct zmqnet_options *options,
     return zmqnet_cluster_open(&s->node, &cluster, options, diag);
 }
 
+static bool has_its_role(const struct server *s, const struct zmqnet_raft_status *log)
+{
+    const char *name = zmqnet_node_name(s->node);
+    zmqnet_peers *peers = zmqnet_node_peers(s->node);
+    int self = zmqnet_peers_find(peers, name);
+    bool has_it = self >= 0 &&
+                  zmqnet_peers_get(peers, (size_t)self)->role == zn_status_member(log, name).role;
+    zmqnet_peers_free(&peers);
+    return has_it;
+}
+
 /* A machine is ready when it is a member, and its log works. As with a peers file, it is also ready
  * if no majority has answered in time. Returns whether to look again. */
 static bool await_membership(struct server *s, uint64_t *member_since_us)
 {
     enum zmqnet_cluster_state state;
     struct zmqnet_raft_status log;
-    if (zmqnet_cluster_check(s->node, &state, NULL) != 0 || state != ZMQNET_CLUSTER_MEMBER)
+    int rc = zmqnet_cluster_check(s->node, &state, NULL);
+    /* A service manager would kill a machine that never finishes its start. A fenced machine must
+     * keep running, so that it can report its state, and can join again. */
+    if (rc == 0 && state == ZMQNET_CLUSTER_FENCED)
+        zn_notify("READY=1\nSTATUS=fenced: this machine needs a new token");
+    if (rc != 0 || state != ZMQNET_CLUSTER_MEMBER)
         return state == ZMQNET_CLUSTER_JOINING;
     if (*member_since_us == 0)
         *member_since_us = zn_clock_us();
     zmqnet_raft_status_get(s->raft, &log, sizeof log);
-    if (!log.ready && zn_clock_us() < *member_since_us + FIRST_READ_MS * ZN_MS)
+    if ((!log.ready || !has_its_role(s, &log)) &&
+        zn_clock_us() < *member_since_us + FIRST_READ_MS * ZN_MS)
         return true;
     put_ready(s);
     return false;
@@ -527,6 +545,12 @@ static bool is_managed(const struct zn_options *o)
         zn_command_fail(o, ZN_PROBLEM_CONFIG,
                         "leave out the peers file, or restore a backup in another directory",
                         "%s belongs to a managed cluster", o->data);
+    if (!is_asked && !has_machine && o->data != NULL && !o->has_typed_peers &&
+        access(o->peers, F_OK) != 0)
+        zn_command_fail(o, ZN_PROBLEM_CONFIG,
+                        "add --create to start a new cluster, set ZMQNET_JOIN to a token, or name "
+                        "a peers file with -p",
+                        "%s belongs to no cluster, and there is no %s", o->data, o->peers);
     if (!is_asked && !has_machine && (o->advertise != NULL || o->set_aside))
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --create or --join",
                         "--advertise and --set-aside apply only to a managed cluster");
