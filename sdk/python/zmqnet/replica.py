@@ -313,12 +313,13 @@ class Replica(Node):
 
     def _start(self, handle: Handle, inbox: Inbox) -> None:
         wants_debug = logger.isEnabledFor(logging.DEBUG)
+        has_log_dir = self._logs and not self._machine  # a machine knows where its logs are
         inbox.on_event = inbox.listener("on_event", self._on_event)
         self._open(
             can_reload=not self._on_reload,
             name=None if self._machine and self._has_opened else self.name or None,
             listen=self._listen,
-            data_dir=self._logs[0]._options["data_dir"] if self._logs else None,
+            data_dir=self._logs[0]._options["data_dir"] if has_log_dir else None,
             stop_snapshot_ms=self._stop_snapshot_ms,
             log_level=lib.LEVEL_DEBUG if wants_debug else lib.LEVEL_INFO,
             has_events=bool(self._on_event),
