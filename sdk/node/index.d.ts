@@ -75,6 +75,8 @@ export interface Peers {
     /** The name of the mesh, or "" if it has no name. */
     mesh: string;
     security: "none" | "moving" | "required";
+    /** Whether these are the peers of a managed cluster, whose nodes refuse updatePeers(). */
+    isManaged: boolean;
     /** A hash of everything that zmqnet reads from the file. `keysHash` covers only the names, keys
      * and rights. Each hash is 16 hex digits. */
     hash: string;

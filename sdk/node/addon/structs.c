@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "mesh/peers/peers.h"
 #include "mesh/wire/status_fields.h"
 
 #define ID_TEXT_MAX 64 /* also of a retry token */
@@ -137,6 +138,7 @@ napi_value js_peers(napi_env env, const zmqnet_peers *peers, const char *log)
     napi_value o = js_object(env);
     js_set(env, o, "mesh", js_text(env, zmqnet_peers_mesh(peers)));
     js_set(env, o, "security", js_text(env, securities[zmqnet_peers_security(peers)]));
+    js_set(env, o, "isManaged", js_bool(env, peers->managed.is_on));
     js_set(env, o, "hash", js_hex(env, zmqnet_peers_hash(peers)));
     js_set(env, o, "keysHash", js_hex(env, zmqnet_peers_keys_hash(peers)));
     js_set(env, o, "shards", js_number(env, zmqnet_peers_shards(peers, log)));

@@ -244,6 +244,7 @@ export class Host {
         const stamp = stampOf(this.#settings.peers);
         if (stamp === this.#peersStamp) return;
         this.#peersStamp = stamp;
+        if (this.#services[0].client.peers().isManaged) return; // the file is from grant()
         try {
             for (const { client } of this.#services)
                 client.updatePeers(this.#settings.peers, { force: true });
