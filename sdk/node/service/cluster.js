@@ -6,7 +6,6 @@ import { STATUS, errorOf } from "../errors.js";
 
 const TIMEOUT_MS = 30000; // ZMQNET_CLUSTER_TIMEOUT_MS
 const SLICE_MS = 1000; // of a wait, after which it notices a close()
-const DONE = { join: "has joined the cluster", recover: "has been recovered" };
 
 export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
     if (!isManaged) return noCluster(peers);
@@ -16,21 +15,25 @@ export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
         if (host.isClosed) throw errorOf(STATUS.ECLOSED, "the service is closed");
         await host.awaitStart(timeout);
         const result = await operate(operation, { ...values, dataDir });
-        if (operation in DONE) await awaitServing(host, dataDir, deadline, DONE[operation]);
+        if (operation === "join") await awaitServing(host, dataDir, deadline, "has joined");
+        if (operation === "recover")
+            await awaitServing(host, dataDir, deadline, `has recovered (${result.text})`);
         return result;
     });
 }
 
+/* `done` says what has succeeded, so that nobody takes a timeout for its failure. */
 async function awaitServing(host, dataDir, deadline, done) {
     for (;;) {
         const left = Math.max(1, Math.ceil(deadline - performance.now()));
         try {
             return await operate("wait", { dataDir, timeout: Math.min(left, SLICE_MS) });
         } catch (error) {
-            if (error.kind !== "EUNKNOWN") throw error;
+            // NeverSent: the old replica has stopped, and the new one has not started yet.
+            if (!["EUNKNOWN", "ENEVERSENT"].includes(error.kind)) throw error;
             if (left > SLICE_MS && !host.isClosed) continue;
-            const text = `this machine ${done}, but does not serve yet: ${error.message}`;
-            throw errorOf(error.status, text);
+            const text = `this machine ${done}, but it does not serve yet: ${error.message}`;
+            throw errorOf(STATUS.EUNKNOWN, text);
         }
     }
 }

@@ -7,7 +7,7 @@ import * as fs from "node:fs";
 import { beforeEach, test } from "node:test";
 import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
-import { Client, Cluster, HasData, Replica, Unknown, open, service } from "zmqnet";
+import { Client, Cluster, HasData, NeverSent, Replica, open, service } from "zmqnet";
 import { alpha, serve, until } from "./support/replicas.mjs";
 import { enterScratchDirectory, freeAddress } from "./support/scratch.mjs";
 import { oneTea, shop } from "./support/shop.mjs";
@@ -36,7 +36,7 @@ test("operations block neither the event loop nor its thread pool", async () => 
     fs.mkdirSync("shop.data", 0o700);
     const cluster = new Cluster("shop.data");
     const waits = Array.from({ length: 8 }, () => cluster.wait(patient));
-    await assert.rejects(cluster.wait({ timeout: 1 }), Unknown);
+    await assert.rejects(cluster.wait({ timeout: 1 }), NeverSent);
     await fs.promises.readdir(".");
     const s = await open(shop(), patient);
     await Promise.all(waits);
