@@ -45,7 +45,14 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
                             "a managed cluster does not support sharded logs. Use a peers file");
     options->data_dir = cluster->log_dir.text;
     /* The thread, which may change the state, starts with the node. */
-    if (zn_node_runs(cluster->node) || !cluster->state.restores || !zn_name_is_valid(name))
+    if (zn_node_runs(cluster->node))
+        return 0;
+    /* A joiner receives its logs from the cluster. The option was meant for the data that the join
+     * has set aside, and a restored log would compete with the cluster's log. */
+    if (cluster->state.standing == ZN_JOINED &&
+        zn_state_self(&cluster->state)->phase == ZN_MACHINE_JOINING)
+        options->restore = NULL;
+    if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
     if (zn_fs_access(backup.text) != 0)
