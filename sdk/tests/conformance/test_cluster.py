@@ -143,7 +143,8 @@ def test_a_machine_that_does_not_listen_cannot_invite(machines):
 
 def test_any_worker_can_join_and_all_handles_keep_working(mesh, machines):
     [alpha], [port] = machines.cluster_of(1), ports.take(1)
-    (mesh.dir / "token").write_text("a token for the requests of HTTP")
+    (mesh.dir / "token").write_text("a-token-for-the-requests-of-HTTP")
+    (mesh.dir / "token").chmod(0o600)
     options = {"http": f"127.0.0.1:{port}", "http_token": "token"}
     replica, worker = (machines.open("bravo", **options) for _ in range(2))
     script = machines.driver().start(SHOP, data_dir="bravo", replica=False).ready()
