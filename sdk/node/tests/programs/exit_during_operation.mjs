@@ -3,7 +3,8 @@
 
 import { Cluster, Replica } from "zmqnet";
 
-const { cluster } = new Replica(new Cluster("alpha"), "alpha", { create: true });
+const state = { apply() {}, save: () => "", load() {} };
+const { cluster } = new Replica(new Cluster("alpha"), "alpha", { create: true, state });
 await cluster.wait({ timeout: 60000 });
 await Promise.any(Array.from({ length: 8 }, () => cluster.wait({ timeout: 60000 })));
 new Cluster(".").wait({ timeout: 600000 }).catch(() => {});
