@@ -105,7 +105,7 @@ for client in Client("app.json", timeout=60), Client(Cluster("bravo"), timeout=6
 
 alpha.cluster.remove("bravo")
 until(lambda: bravo.cluster_state() == "fenced")
-until(lambda: bravo.status().cluster_problem_code == "fenced")
+assert bravo.status().cluster_problem_code == "machine_removed"
 assert list(alpha.send("who").deliveries) == ["alpha"]
 """
     passes(mesh, program)
