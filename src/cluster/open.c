@@ -362,7 +362,9 @@ static int find_state(struct opening *o)
     if (rc < 0)
         return rc;
     o->has_file = rc == 0;
-    cluster->is_stored = rc == 0 && !zn_state_needs_repair(cluster->dir);
+    /* The previous process may have died between renaming the file and syncing the directory. */
+    cluster->is_stored = o->has_file && zn_fs_fsync(cluster->dir_fd) == 0;
+    cluster->is_stored &= !zn_state_needs_repair(cluster->dir);
     o->had_unjoined_file = rc == 0 && state->standing == ZN_UNJOINED;
     if (state->standing == ZN_UNJOINED)
         return begin_state(o);
