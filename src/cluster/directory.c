@@ -110,8 +110,21 @@ bool zn_machine_is_bound(const char *dir)
         return false;
     bool is_bound = zn_state_load(state, dir, &unread) == 0 &&
                     (state->standing > ZN_JOINED || state->document.machines_n > 1 ||
+                     state->document.clients_n > 0 || state->dropped_n > 0 ||
                      state->aside_id != 0 || state->restores);
     zn_state_clear(state);
     free(state);
     return is_bound;
+}
+
+void zn_machine_dissolve(const char *dir)
+{
+    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    bool has_machine = zn_fs_access(zn_path_in(dir, ZN_MACHINE_FILE).text) == 0;
+    /* The file goes last, so the next start repeats all of this after a crash. */
+    if (fd >= 0 && has_machine && zn_fs_lock(fd) == 0 && !zn_machine_is_bound(dir) &&
+        zn_machine_delete_tree(fd, ZN_MACHINE_SYSTEM_LOG) == 0 &&
+        zn_machine_delete_tree(fd, ZN_MACHINE_FILE_COPY) == 0)
+        (void)zn_machine_delete_tree(fd, ZN_MACHINE_FILE);
+    zn_fs_close(&fd);
 }

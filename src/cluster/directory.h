@@ -48,7 +48,10 @@ enum zn_logs_found {
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
 
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
- * belongs to a larger cluster, or did. */
+ * has other machines or clients, or must still tell other machines of its recovery. */
 bool zn_machine_is_bound(const char *dir);
+/* Deletes the cluster of a machine that continues under a peers file, and keeps the program's logs.
+ * Does nothing if the machine is bound or running. */
+void zn_machine_dissolve(const char *dir);
 
 #endif

@@ -97,8 +97,9 @@ struct zn_cluster {
     bool has_stand_in_logs; /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
-    /* NULL for a new cluster of one that does not listen on the network. Its document cannot
-     * change, so most services never pay for this log. */
+    bool is_reachable;                    /* it listens on the network */
+    /* Constant after the start. The document of a machine that is not reachable cannot change. Such
+     * a machine has this log only if the program has none, so most services never pay for it. */
     zmqnet_raft *system_log;
     void (*on_end)(const struct zmqnet_diag *why, void *arg);
     void *arg;

@@ -66,8 +66,8 @@ static void choose_address(struct joining *j)
     struct zn_host_port own, advertised;
     (void)zn_host_port_parse(cluster->state.address, 0, &own);
     stpcpy(j->listen_host,
-           cluster->system_log ? cluster->state.listen_host : zn_join_default_host(j->token));
-    if (!cluster->system_log && !zn_join_port_is_taken(j->listen_host, ZMQNET_CLUSTER_PORT))
+           cluster->is_reachable ? cluster->state.listen_host : zn_join_default_host(j->token));
+    if (!cluster->is_reachable && !zn_join_port_is_taken(j->listen_host, ZMQNET_CLUSTER_PORT))
         own.port = ZMQNET_CLUSTER_PORT;
     zn_join_own_address(j->listen_host, own.port, j->address);
     if (cluster->advertised[0] && zn_host_port_parse(cluster->advertised, own.port, &advertised))

@@ -66,6 +66,19 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     return 0;
 }
 
+/* The operations need a local socket, and only a log has one. */
+static int prepare_start(void *arg)
+{
+    struct zn_cluster *cluster = arg;
+    struct zmqnet_diag diag = {0};
+    if (cluster->system_log || zn_logs_of(cluster->node))
+        return 0;
+    int rc = zn_system_log_open(cluster, &diag);
+    if (rc != 0)
+        zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.disk_error", "%s", diag.text);
+    return rc;
+}
+
 static void begin(void *arg)
 {
     struct zn_cluster *cluster = arg;
@@ -415,13 +428,13 @@ static int open_node_at(struct opening *o, const char *listen_host, uint16_t por
 }
 
 /* The other machines find a new port by themselves, as they find a new address. */
-static int open_node(struct opening *o, bool is_reachable)
+static int open_node(struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
     struct zn_machine_state *state = &cluster->state;
     struct zn_host_port last = {0};
     (void)zn_host_port_parse(state->address, 0, &last);
-    if (is_reachable && !state->listen_host[0]) {
+    if (cluster->is_reachable && !state->listen_host[0]) {
         last.port = ZMQNET_CLUSTER_PORT;
         stpcpy(state->listen_host, zn_join_default_host(cluster->first_join.token));
         cluster->is_stored = false;
@@ -430,7 +443,7 @@ static int open_node(struct opening *o, bool is_reachable)
         stpcpy(state->listen_host, o->listen_host);
         cluster->is_stored = false;
     }
-    const char *host = is_reachable ? state->listen_host : "127.0.0.1";
+    const char *host = cluster->is_reachable ? state->listen_host : "127.0.0.1";
     if (o->listen_port != 0)
         return open_node_at(o, host, o->listen_port);
     int rc = last.port != 0 ? open_node_at(o, host, last.port) : ZMQNET_EADDRINUSE;
@@ -440,14 +453,15 @@ static int open_node(struct opening *o, bool is_reachable)
     return rc;
 }
 
-static int attach(struct opening *o, bool is_reachable)
+static int attach(struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
     const struct zn_machine_state *state = &cluster->state;
     struct zn_host_port own, advertised;
     zn_node_set_manager(cluster->node, &cluster->manager);
     /* A join chooses the port of a machine that does not listen yet. */
-    if (is_reachable && cluster->advertised[0] && zn_host_port_parse(state->address, 0, &own) &&
+    if (cluster->is_reachable && cluster->advertised[0] &&
+        zn_host_port_parse(state->address, 0, &own) &&
         zn_host_port_parse(cluster->advertised, own.port, &advertised))
         zn_host_port_write(&advertised, cluster->advertised);
     int rc = finish_moves(o);
@@ -468,7 +482,7 @@ static int attach(struct opening *o, bool is_reachable)
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.fenced",
                        "this machine no longer belongs to its cluster. %s",
                        cluster->shared.problem);
-    return is_reachable ? zn_system_log_open(cluster, o->diag) : 0;
+    return cluster->is_reachable ? zn_system_log_open(cluster, o->diag) : 0;
 }
 
 static int open_machine(struct opening *o)
@@ -482,9 +496,9 @@ static int open_machine(struct opening *o)
     if (rc != 0)
         return rc;
     cluster->is_stored &= o->has_file;
-    bool is_reachable = o->listen_host[0] || !zn_state_is_new_cluster(&cluster->state);
-    rc = open_node(o, is_reachable);
-    return rc == 0 ? attach(o, is_reachable) : rc;
+    cluster->is_reachable = o->listen_host[0] || !zn_state_is_new_cluster(&cluster->state);
+    rc = open_node(o);
+    return rc == 0 ? attach(o) : rc;
 }
 
 int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options *given,
@@ -509,6 +523,7 @@ int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options 
         .peers_changed = zn_cluster_on_peers_changed,
         .describe = zn_cluster_describe,
         .prepare_log = prepare_log,
+        .prepare_start = prepare_start,
         .begin = begin,
         .stop = stop,
         .free = free_cluster,

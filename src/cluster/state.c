@@ -9,7 +9,6 @@
 
 /* The file is written twice, because a machine that has lost its key must join again. The copy is
  * written first, so it is never older. */
-#define COPY "cluster.copy.json"
 
 static const char *const standings[] = {"unjoined", "joined", "removed", "superseded"};
 
@@ -64,7 +63,7 @@ int zn_state_peers(const struct zn_machine_state *state, zmqnet_peers **peers)
 /* ---- writing ---- */
 
 /* In the order in which they are written. */
-static const char *const files[] = {COPY, ZN_MACHINE_FILE};
+static const char *const files[] = {ZN_MACHINE_FILE_COPY, ZN_MACHINE_FILE};
 #define FILES_N (sizeof files / sizeof *files)
 
 static json_t *dropped_to_json(const struct zn_machine_state *state)
@@ -117,7 +116,7 @@ int zn_state_store(const struct zn_machine_state *state, const char *dir)
         json_object_set_new(managed, "state", state_to_json(state)) != 0)
         error = ENOMEM;
     for (size_t i = 0; i < FILES_N && error == 0; i++) {
-        char path[PATH_MAX + sizeof "/" COPY];
+        char path[PATH_MAX + sizeof "/" ZN_MACHINE_FILE_COPY];
         snprintf(path, sizeof path, "%s/%s", dir, files[i]);
         error = zn_keyed_peers_write(path, root, state->keys->secret_key);
     }
@@ -207,7 +206,7 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
 static int load_file(struct zn_machine_state *state, const char *dir, const char *name,
                      struct zmqnet_diag *diag)
 {
-    char path[PATH_MAX + sizeof "/" COPY];
+    char path[PATH_MAX + sizeof "/" ZN_MACHINE_FILE_COPY];
     json_t *root;
     snprintf(path, sizeof path, "%s/%s", dir, name);
     zn_state_clear(state);
@@ -227,7 +226,7 @@ static int load_file(struct zn_machine_state *state, const char *dir, const char
         return rc;
     return zn_error_set_for_path(diag, rc, path,
                                  " is damaged, or is from a later release. If you have no later "
-                                 "release, move it and " COPY
+                                 "release, move it and " ZN_MACHINE_FILE_COPY
                                  " away. A machine that was alone then "
                                  "continues with its data, and any other machine must join again");
 }
@@ -236,7 +235,7 @@ bool zn_state_needs_repair(const char *dir)
 {
     bool is_damaged = false;
     for (size_t i = 0; i < FILES_N; i++) {
-        char path[PATH_MAX + sizeof "/" COPY];
+        char path[PATH_MAX + sizeof "/" ZN_MACHINE_FILE_COPY];
         uint8_t secret_key[ZN_KEY_BYTES];
         struct zmqnet_diag unread;
         json_t *root;
@@ -255,7 +254,7 @@ int zn_state_load(struct zn_machine_state *state, const char *dir, struct zmqnet
     if (rc == 0)
         return 0;
     bool may_be_damaged = rc == 1 || rc == ZMQNET_ECONFIG || rc == ZMQNET_ESYSTEM;
-    int copy_rc = may_be_damaged ? load_file(state, dir, COPY, &of_copy) : 1;
+    int copy_rc = may_be_damaged ? load_file(state, dir, ZN_MACHINE_FILE_COPY, &of_copy) : 1;
     if (copy_rc == 0)
         return 0;
     zn_state_clear(state);

@@ -10,6 +10,8 @@
 #include "cluster/core/document.h"
 #include "mesh/curve/pair.h"
 
+#define ZN_MACHINE_FILE_COPY "cluster.copy.json"
+
 enum zn_standing_in_cluster {
     ZN_UNJOINED, /* the machine was started with a token, and has never belonged to a cluster */
     ZN_JOINED,

@@ -176,7 +176,7 @@ static void serve(struct zn_cluster *cluster, const struct zn_cluster_request *r
     } else if (is_op(json, "recover")) {
         zn_recover(cluster, json_string_value(json_object_get(json, "backup")), deadline_of(json),
                    answer);
-    } else if (!cluster->system_log) {
+    } else if (!cluster->is_reachable) {
         refuse(answer, ZMQNET_ESTATE,
                "this machine does not listen on the network, so no other machine or client can "
                "reach it. Start it with the option `listen`, for example 0.0.0.0");
@@ -349,7 +349,7 @@ static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule,
     if (!has_ended(cluster))
         serve_requests(cluster);
     end_if_needed(cluster);
-    if (is_active(cluster) && cluster->system_log)
+    if (is_active(cluster) && cluster->is_reachable)
         next_us = tend_cluster(cluster, schedule, wants_sync);
     if (is_active(cluster) && cluster->state.restores)
         next_us = earlier(next_us, zn_clock_us() + ZN_REPEAT_US);

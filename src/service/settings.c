@@ -79,7 +79,8 @@ static void choose_managed(struct zn_service_settings *settings, bool is_client)
     stpcpy(settings->peers, settings->dir);
 }
 
-static int check_unmanaged(const struct zn_service_settings *settings, struct zmqnet_diag *diag)
+/* For a replica of a peers file. Its directory may have been that of a cluster of one. */
+static int leave_cluster(const struct zn_service_settings *settings, struct zmqnet_diag *diag)
 {
     if (settings->join[0] || settings->advertise[0])
         return zn_error_set_for_path(
@@ -87,10 +88,12 @@ static int check_unmanaged(const struct zn_service_settings *settings, struct zm
             ": a replica of a peers file takes neither `join` nor "
             "`advertise`. Leave out either the peers file or these options");
     if (zn_machine_is_bound(settings->dir))
-        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, settings->dir,
-                                     " belongs to a managed cluster of several machines, so it "
-                                     "cannot continue under a peers file. Start it without a peers "
-                                     "file, or restore a backup in another directory");
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, settings->dir,
+            " belongs to a managed cluster that has other machines or clients, so it "
+            "cannot continue under a peers file. Start it without a peers "
+            "file, or restore a backup in another directory");
+    zn_machine_dissolve(settings->dir);
     return 0;
 }
 
@@ -159,7 +162,7 @@ int zn_service_find_settings(struct zn_service_settings *settings,
         read_path(&reader, settings->peers, "peers.json", NULL);
     if (diag->code == 0 && settings->name[0] && !settings->key[0])
         find_key(settings);
-    return diag->code != 0 || options->is_client ? diag->code : check_unmanaged(settings, diag);
+    return diag->code != 0 || options->is_client ? diag->code : leave_cluster(settings, diag);
 }
 
 /* ---- what each log has ---- */

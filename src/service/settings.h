@@ -63,6 +63,7 @@ struct zn_service_settings {
     bool asks_for_peers;
 };
 
+/* For a replica of a peers file, this also deletes a managed cluster of one in its directory. */
 int zn_service_find_settings(struct zn_service_settings *settings,
                              const struct zn_service_options *options,
                              struct zn_environment environment, struct zmqnet_diag *diag);

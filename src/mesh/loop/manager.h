@@ -27,6 +27,9 @@ struct zn_manager {
     /* Completes and checks the options of a log that the program is opening. Runs in that thread.
      * Returns 0, or the code of `diag`. */
     int (*prepare_log)(void *arg, struct zmqnet_raft_options *options, struct zmqnet_diag *diag);
+    /* Called by the thread that is starting the node, while logs can still be opened as before a
+     * start. Returns 0, or the error of the start. */
+    int (*prepare_start)(void *arg);
     void (*begin)(void *arg); /* called before the first turn, in the process that runs the node */
     /* zmqnet_close() calls `stop` after the loop has ended, and `free` last. Both may block. */
     void (*stop)(void *arg);

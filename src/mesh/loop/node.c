@@ -595,8 +595,11 @@ static void take_ownership(zmqnet_node *node)
 
 int zn_node_begin(zmqnet_node *node, bool thread)
 {
+    bool is_first = atomic_load(&node->owner) == 0;
+    int rc = is_first && node->manager ? node->manager->prepare_start(node->manager->arg) : 0;
+    if (rc != 0)
+        return rc;
     zn_mutex_lock(&node->lock);
-    int rc = 0;
     if (atomic_load(&node->owner) == 0) {
         rc = loop_open(node);
         if (rc == 0)
