@@ -61,7 +61,7 @@ def measure_changes(rounds):
 
 def commits(peers, key):
     done = run(APPENDER, peers, 64, RUN_MS, 1, extra_env=key)
-    return done.json["per_second"]
+    return done.json["rate"]
 
 
 def broadcasts(peers, key):

@@ -7,13 +7,15 @@
  *
  * A replica with so many logs in one directory; and a process with the clients, which keep OPEN appends open, spread over the logs, for MS.
  * This one counts the commits, and prints a line of JSON. With an MS of 0 it goes on for ever, with a line for each second, and
- * reads the peers file again and again. It ends if an append fails.
+ * reads the peers file again and again, unless the cluster is managed. It ends if an append fails.
+ * ZMQNET_KEY names its key file.
  */
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/limits.h"
 #include "log.h"
+#include "mesh/peers/peers.h"
 #include "zmqnet_raft.h"
 
 static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
@@ -103,7 +105,8 @@ int main(int argc, char **argv)
     unsigned logs = log_number(argv[4]);
     if (logs == 0 || logs > ZN_RAFT_LOGS_MAX)
         return 2;
-    const struct zmqnet_options options = {.name = is_client ? NULL : argv[2]};
+    const struct zmqnet_options options = {.name = is_client ? NULL : argv[2],
+                                           .key = getenv("ZMQNET_KEY")};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0)
         log_fail(argv[2], diag.text);
@@ -113,7 +116,8 @@ int main(int argc, char **argv)
         log_fail(argv[2], "zmqnet_start");
     if (is_client)
         run_clients(log_number(argv[2]), log_number(argv[3]), logs);
-    while (!is_client || zmqnet_reload_file(node, false, &diag, argv[1]) == 0)
+    while (!is_client || peers->managed.is_on ||
+           zmqnet_reload_file(node, false, &diag, argv[1]) == 0)
         sleep(1);
     log_fail(argv[1], diag.text);
 }
