@@ -6,6 +6,7 @@
  *     log/           the data directory of the program's logs
  *     cluster/       the data directory of the system log
  *     recovery/      during a recovery: the backups from which the logs continue
+ *     joining/       during a first join: empty logs, which stand in for those of another cluster
  *     aside-ID/      what `log` contained before a join or a recovery. Only people delete it
  *
  * The functions block.
@@ -20,6 +21,7 @@
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
+#define ZN_STAND_IN_DIR "joining"
 #define ZN_ASIDE_FORMAT "aside-%08x"
 
 struct zn_path {
@@ -46,7 +48,10 @@ enum zn_logs_found {
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
 
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
- * belongs to a larger cluster, or did. */
+ * has other machines or clients, or must still tell other machines of its recovery. */
 bool zn_machine_is_bound(const char *dir);
+/* Deletes the cluster of a machine that continues under a peers file, and keeps the program's logs.
+ * Does nothing if the machine is bound or running. */
+void zn_machine_dissolve(const char *dir);
 
 #endif

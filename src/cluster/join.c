@@ -66,8 +66,8 @@ static void choose_address(struct joining *j)
     struct zn_host_port own, advertised;
     (void)zn_host_port_parse(cluster->state.address, 0, &own);
     stpcpy(j->listen_host,
-           cluster->system_log ? cluster->state.listen_host : zn_join_default_host(j->token));
-    if (!cluster->system_log && !zn_join_port_is_taken(j->listen_host, ZMQNET_CLUSTER_PORT))
+           cluster->is_reachable ? cluster->state.listen_host : zn_join_default_host(j->token));
+    if (!cluster->is_reachable && !zn_join_port_is_taken(j->listen_host, ZMQNET_CLUSTER_PORT))
         own.port = ZMQNET_CLUSTER_PORT;
     zn_join_own_address(j->listen_host, own.port, j->address);
     if (cluster->advertised[0] && zn_host_port_parse(cluster->advertised, own.port, &advertised))
@@ -327,7 +327,8 @@ static void enter(const struct joining *j, const struct zn_document *document)
     struct zn_cluster *cluster = j->cluster;
     struct zn_machine_state *state = &cluster->state;
     /* A machine that has never had a role has no data, so its node can simply continue. */
-    if (state->standing != ZN_UNJOINED || strcmp(state->name, j->name) != 0)
+    if (state->standing != ZN_UNJOINED || cluster->has_stand_in_logs ||
+        strcmp(state->name, j->name) != 0)
         state->aside_id = zn_rand_incarnation();
     state->standing = ZN_JOINED;
     state->document = *document;

@@ -6,6 +6,7 @@
 #include "base/errors.h"
 #include "cluster/internal.h"
 #include "disk/files/datadir.h"
+#include "disk/files/names.h"
 #include "mesh/peers/keyed.h"
 #include "os/entropy.h"
 #include "os/file.h"
@@ -34,10 +35,11 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
 {
     struct zn_cluster *cluster = arg;
     const char *name = options->name ? options->name : "";
+    const struct zn_path expected = zn_path_in(cluster->dir, ZN_MACHINE_LOGS);
     char given[PATH_MAX];
-    if (options->data_dir && (zn_file_absolute(options->data_dir, given) != 0 ||
-                              strcmp(given, cluster->log_dir.text) != 0))
-        return zn_error_set_for_path(diag, ZMQNET_EINVAL, cluster->log_dir.text,
+    if (options->data_dir &&
+        (zn_file_absolute(options->data_dir, given) != 0 || strcmp(given, expected.text) != 0))
+        return zn_error_set_for_path(diag, ZMQNET_EINVAL, expected.text,
                                      " is the data directory of every log of this machine. Leave "
                                      "the log's own `data_dir` unset");
     if (options->create_shard)
@@ -45,7 +47,14 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
                             "a managed cluster does not support sharded logs. Use a peers file");
     options->data_dir = cluster->log_dir.text;
     /* The thread, which may change the state, starts with the node. */
-    if (zn_node_runs(cluster->node) || !cluster->state.restores || !zn_name_is_valid(name))
+    if (zn_node_runs(cluster->node))
+        return 0;
+    /* A joiner receives its logs from the cluster. The option was meant for the data that the join
+     * has set aside, and a restored log would compete with the cluster's log. */
+    if (cluster->state.standing == ZN_JOINED &&
+        zn_state_self(&cluster->state)->phase == ZN_MACHINE_JOINING)
+        options->restore = NULL;
+    if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
     if (zn_fs_access(backup.text) != 0)
@@ -55,6 +64,19 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     options->restore = cluster->recovery_dir.text;
     options->replace = options->restore_as_copy = false;
     return 0;
+}
+
+/* The operations need a local socket, and only a log has one. */
+static int prepare_start(void *arg)
+{
+    struct zn_cluster *cluster = arg;
+    struct zmqnet_diag diag = {0};
+    if (cluster->system_log || zn_logs_of(cluster->node))
+        return 0;
+    int rc = zn_system_log_open(cluster, &diag);
+    if (rc != 0)
+        zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.disk_error", "%s", diag.text);
+    return rc;
 }
 
 static void begin(void *arg)
@@ -216,6 +238,8 @@ static int finish_moves(const struct opening *o)
         state->aside_id != 0 ? zn_machine_set_logs_aside(cluster->dir_fd, state->aside_id) : 0;
     if (error == 0)
         error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
+    if (error == 0)
+        error = zn_machine_delete_tree(cluster->dir_fd, ZN_STAND_IN_DIR);
     if (error != 0)
         return fail_in_directory(o, error);
     if (state->aside_id != 0)
@@ -254,6 +278,11 @@ static int begin_state(struct opening *o)
     bool joins = cluster->first_join.token != NULL;
     enum zn_logs_found found;
     o->has_file = false;
+    if (zn_fs_access(zn_path_in(cluster->dir, ZN_MANIFEST_NAME).text) == 0)
+        return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
+                                     " is the data directory of a replica of a peers file. Nothing "
+                                     "was changed. Choose another directory. To keep the data, "
+                                     "restore a backup there");
     if (zn_machine_find_logs(cluster->dir, &found, o->diag) != 0)
         return o->diag->code;
     if (found == ZN_FOUND_SHARED_LOGS && !(joins && o->options.set_aside))
@@ -271,11 +300,12 @@ static int begin_state(struct opening *o)
     else if (!state->name[0])
         default_name(state->name);
     state->resets_system_log = true;
-    if (found == ZN_FOUND_SHARED_LOGS) {
-        /* These logs must not run before the join, so they cannot wait for its commit. */
-        state->aside_id = zn_rand_incarnation();
-    } else if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
-        /* Empty logs remember the name of an earlier attempt to join. */
+    /* Logs that have other members must neither run nor be set aside before the join commits. */
+    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS;
+    if (cluster->has_stand_in_logs)
+        cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);
+    /* Empty logs remember the name of an earlier attempt to join. */
+    if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
         int error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_LOGS);
         if (error != 0)
             return fail_in_directory(o, error);
@@ -347,6 +377,7 @@ static int find_state(struct opening *o)
     o->has_file = rc == 0;
     /* The previous process may have died between renaming the file and syncing the directory. */
     cluster->is_stored = o->has_file && zn_fs_fsync(cluster->dir_fd) == 0;
+    cluster->is_stored &= !zn_state_needs_repair(cluster->dir);
     o->had_unjoined_file = rc == 0 && state->standing == ZN_UNJOINED;
     if (state->standing == ZN_UNJOINED)
         return begin_state(o);
@@ -397,13 +428,13 @@ static int open_node_at(struct opening *o, const char *listen_host, uint16_t por
 }
 
 /* The other machines find a new port by themselves, as they find a new address. */
-static int open_node(struct opening *o, bool is_reachable)
+static int open_node(struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
     struct zn_machine_state *state = &cluster->state;
     struct zn_host_port last = {0};
     (void)zn_host_port_parse(state->address, 0, &last);
-    if (is_reachable && !state->listen_host[0]) {
+    if (cluster->is_reachable && !state->listen_host[0]) {
         last.port = ZMQNET_CLUSTER_PORT;
         stpcpy(state->listen_host, zn_join_default_host(cluster->first_join.token));
         cluster->is_stored = false;
@@ -412,7 +443,7 @@ static int open_node(struct opening *o, bool is_reachable)
         stpcpy(state->listen_host, o->listen_host);
         cluster->is_stored = false;
     }
-    const char *host = is_reachable ? state->listen_host : "127.0.0.1";
+    const char *host = cluster->is_reachable ? state->listen_host : "127.0.0.1";
     if (o->listen_port != 0)
         return open_node_at(o, host, o->listen_port);
     int rc = last.port != 0 ? open_node_at(o, host, last.port) : ZMQNET_EADDRINUSE;
@@ -422,14 +453,15 @@ static int open_node(struct opening *o, bool is_reachable)
     return rc;
 }
 
-static int attach(struct opening *o, bool is_reachable)
+static int attach(struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
     const struct zn_machine_state *state = &cluster->state;
     struct zn_host_port own, advertised;
     zn_node_set_manager(cluster->node, &cluster->manager);
     /* A join chooses the port of a machine that does not listen yet. */
-    if (is_reachable && cluster->advertised[0] && zn_host_port_parse(state->address, 0, &own) &&
+    if (cluster->is_reachable && cluster->advertised[0] &&
+        zn_host_port_parse(state->address, 0, &own) &&
         zn_host_port_parse(cluster->advertised, own.port, &advertised))
         zn_host_port_write(&advertised, cluster->advertised);
     int rc = finish_moves(o);
@@ -450,7 +482,7 @@ static int attach(struct opening *o, bool is_reachable)
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.fenced",
                        "this machine no longer belongs to its cluster. %s",
                        cluster->shared.problem);
-    return is_reachable ? zn_system_log_open(cluster, o->diag) : 0;
+    return cluster->is_reachable ? zn_system_log_open(cluster, o->diag) : 0;
 }
 
 static int open_machine(struct opening *o)
@@ -464,9 +496,9 @@ static int open_machine(struct opening *o)
     if (rc != 0)
         return rc;
     cluster->is_stored &= o->has_file;
-    bool is_reachable = o->listen_host[0] || !zn_state_is_new_cluster(&cluster->state);
-    rc = open_node(o, is_reachable);
-    return rc == 0 ? attach(o, is_reachable) : rc;
+    cluster->is_reachable = o->listen_host[0] || !zn_state_is_new_cluster(&cluster->state);
+    rc = open_node(o);
+    return rc == 0 ? attach(o) : rc;
 }
 
 int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options *given,
@@ -491,6 +523,7 @@ int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options 
         .peers_changed = zn_cluster_on_peers_changed,
         .describe = zn_cluster_describe,
         .prepare_log = prepare_log,
+        .prepare_start = prepare_start,
         .begin = begin,
         .stop = stop,
         .free = free_cluster,
