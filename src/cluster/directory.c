@@ -10,6 +10,8 @@
 #include "os/fs.h"
 #include "raft/configuration.h"
 
+#define DELETED_DIR "deleted"
+
 struct zn_path zn_path_in(const char *dir, const char *name)
 {
     struct zn_path path;
@@ -53,10 +55,15 @@ static int delete_entry(int dir, const char *name)
     return error == 0 && zn_fs_rmdir(dir, name) != 0 ? errno : error;
 }
 
+/* Renames the tree first, because a half-deleted data directory would look like a damaged one. */
 int zn_machine_delete_tree(int dir, const char *name)
 {
-    int error = delete_entry(dir, name);
-    return error == 0 && zn_fs_fsync(dir) != 0 ? errno : error;
+    int error = delete_entry(dir, DELETED_DIR);
+    if (error != 0)
+        return error;
+    if (zn_fs_rename(dir, name, DELETED_DIR) != 0 && errno != ENOENT)
+        return errno;
+    return zn_fs_fsync(dir) == 0 ? delete_entry(dir, DELETED_DIR) : errno;
 }
 
 int zn_machine_set_logs_aside(int dir, uint64_t aside_id)

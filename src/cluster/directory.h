@@ -8,6 +8,7 @@
  *     recovery/      during a recovery: the backups from which the logs continue
  *     joining/       during a first join: empty logs, which stand in for those of another cluster
  *     aside-ID/      what `log` contained before a join or a recovery. Only people delete it
+ *     deleted/       the remains of a deletion that a crash has interrupted
  *
  * The functions block.
  */
