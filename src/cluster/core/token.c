@@ -92,12 +92,22 @@ static int decode(const uint8_t *bytes, size_t n, struct zn_token *token, struct
     return 0;
 }
 
+/* libsodium 1.0.18 decodes every byte above 127 as if it were "_". */
+static bool is_ascii(const char *text)
+{
+    unsigned char all = 0;
+    for (; *text; text++)
+        all |= (unsigned char)*text;
+    return all < 0x80;
+}
+
 int zn_token_parse(const char *text, struct zn_token *token, struct zmqnet_diag *diag)
 {
     uint8_t bytes[BYTES_MAX];
     size_t n = 0;
     *token = (struct zn_token){0};
-    if (sodium_base642bin(bytes, sizeof bytes, text, strlen(text), " \t\r\n", &n, NULL, BASE64))
+    if (!is_ascii(text) ||
+        sodium_base642bin(bytes, sizeof bytes, text, strlen(text), " \t\r\n", &n, NULL, BASE64))
         n = 0;
     int rc = decode(bytes, n, token, diag);
     sodium_memzero(bytes, sizeof bytes);
