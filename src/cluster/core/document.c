@@ -279,6 +279,9 @@ static bool is_consistent(const struct zn_document *document)
     for (size_t i = 0; i < document->invitations_n; i++)
         if (zn_document_count_key(document, document->invitations[i].key) != 1)
             return false;
+    for (size_t i = 0; i < document->retired_n; i++)
+        if (zn_document_count_key(document, document->retired[i].key) != 1)
+            return false;
     return witnesses_n <= 1 && zn_document_with_role(document, ZMQNET_ROLE_MEMBER) != 0;
 }
 
