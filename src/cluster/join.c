@@ -202,6 +202,7 @@ static json_t *make_request(const struct joining *j)
 {
     json_t *request = json_object(), *reports = NULL;
     (void)zn_cluster_in_loop(j->cluster, take_reports, &reports);
+    zn_view_shorten_reports(reports);
     zn_json_put(&request, "op", json_string("admit"));
     zn_json_put(&request, "name", json_string(j->name));
     zn_json_put(&request, "key", zn_json_key(j->cluster->state.join_keys->public_key));

@@ -49,6 +49,12 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
     return report;
 }
 
+void zn_view_shorten_reports(json_t *reports)
+{
+    for (size_t i = 0; i < json_array_size(reports); i++)
+        json_object_del(json_array_get(reports, i), "members");
+}
+
 /* ---- the view ---- */
 
 const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const char *log)

@@ -37,6 +37,10 @@ struct zn_cluster_view {
 json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_status *log,
                              uint32_t version);
 
+/* Drops the lists of members from an array of reports. A join does not need them, and they could
+ * make its request too long. */
+void zn_view_shorten_reports(json_t *reports);
+
 /* Adds what a machine has answered: its lineage, and the array of its reports. */
 void zn_view_add(struct zn_cluster_view *view, const struct zn_document *document, size_t machine,
                  const struct zn_lineage *lineage, const json_t *reports);
