@@ -526,6 +526,11 @@ enum zn_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit
     };
     const struct judging j = {document, edit, facts, facts->view, diag};
     enum zn_verdict verdict = rules[edit->kind](&j);
+    if (verdict == ZN_VERDICT_CHANGED && document->lineage.version == ZN_DOCUMENT_VERSION_MAX)
+        return REFUSE(&j, ESTATE,
+                      "the cluster's document has the highest possible version, which suggests "
+                      "that the key of a machine was stolen. Stop the other machines, and use "
+                      "`recover`");
     document->lineage.version += verdict == ZN_VERDICT_CHANGED;
     return verdict;
 }
@@ -593,6 +598,8 @@ static bool change_one_machine(struct zn_document *document, const struct zn_clu
 
 bool zn_edit_take_step(struct zn_document *document, const struct zn_edit_facts *facts)
 {
+    if (document->lineage.version == ZN_DOCUMENT_VERSION_MAX)
+        return false;
     bool has_changed = change_one_machine(document, facts->view);
     for (int expired; (expired = find_expired(document, facts->wall_s)) >= 0; has_changed = true)
         ERASE(document->invitations, document->invitations_n, expired);
@@ -608,6 +615,9 @@ static void begin_epoch(struct zn_document *document, struct zn_machine machine,
     if (lineage->epochs_n == ZN_EPOCHS_MAX)
         ERASE(lineage->epochs, lineage->epochs_n, 0);
     lineage->epochs[lineage->epochs_n++] = epoch;
+    /* Only a forged document has such a version. Versions are compared only within an epoch. */
+    if (lineage->version > ZN_DOCUMENT_VERSION_MAX / 2)
+        lineage->version = 0;
     machine.since = ++lineage->version;
     machine.role = ZN_ROLE_DEFAULT;
     machine.phase = ZN_MACHINE_SETTLED;
