@@ -75,6 +75,10 @@ bool zn_managed_read(const json_t *object, zmqnet_peers *peers)
     struct zn_managed *managed = &peers->managed;
     const json_t *joining = json_object_get(object, "joining");
     managed->is_on = true;
+    /* The permissions of a managed file are checked when its secret key is read, and that happens
+     * only if keys are required. */
+    if (peers->security == ZMQNET_SECURITY_MOVING)
+        return false;
     for (size_t i = 0; i < json_array_size(joining); i++) {
         int index = zmqnet_peers_find(peers, json_string_value(json_array_get(joining, i)));
         if (index < 0)

@@ -65,8 +65,8 @@ struct zn_managed {
     char machine[ZN_NAME_MAX + 1]; /* the machine that owns the file, or "" for a client's file */
 };
 
-/* Reads the member ZN_MANAGED_MEMBER into `peers`. The replicas must have
- * been read. Returns false if the member is invalid. */
+/* Reads the member ZN_MANAGED_MEMBER into `peers`. The replicas and the security must have been
+ * read. Returns false if the member is invalid. */
 bool zn_managed_read(const struct json_t *object, zmqnet_peers *peers);
 
 #endif
