@@ -90,6 +90,8 @@ static void same_status(const zmqnet_status *a, const zmqnet_status *b)
     assert(a->incarnation == b->incarnation && a->uptime_us == b->uptime_us);
     assert(a->peers_hash == b->peers_hash && a->keys_hash == b->keys_hash);
     same_text(a->unlisted, b->unlisted);
+    assert(a->cluster_problem_code == b->cluster_problem_code);
+    same_text(a->cluster_problem, b->cluster_problem);
     assert(a->peers_n == b->peers_n && a->counters_n == b->counters_n);
     for (size_t i = 0; i < a->peers_n; i++)
         same_peer(&a->peers[i], &b->peers[i]);

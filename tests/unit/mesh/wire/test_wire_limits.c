@@ -214,9 +214,10 @@ TEST(enums_have_ranges)
         {"0803", ZN_REFUSED_unknown_type},
         {"08ffffffffffffffffff01", ZN_REFUSED_unknown_type}, /* -1 */
         {"2009", ZN_REFUSED_NOT},
-        {"200b", ZN_REFUSED_unknown_kind},
+        {"200b", ZN_REFUSED_NOT},
+        {"200c", ZN_REFUSED_unknown_kind},
         {"20ffffffffffffffffff01", ZN_REFUSED_unknown_kind},
-        {"0803200b", ZN_REFUSED_unknown_type},
+        {"0803200c", ZN_REFUSED_unknown_type},
         {"72021001", ZN_REFUSED_NOT}, /* the outcome of a delivery */
         {"72021005", ZN_REFUSED_NOT},
         {"7200", ZN_REFUSED_over_limit},

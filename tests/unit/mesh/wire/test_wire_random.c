@@ -141,6 +141,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
     size_t functions_n = 0;
     want_text(v->name, ZN_NAME_MAX);
     want_text(v->unlisted, ZN_NAME_LIST_MAX);
+    want_text(v->cluster_problem, ZN_SHARDS_MAX);
     want(v->n_peers <= ZN_REPLICAS_MAX && v->n_counters <= ZN_STATUS_COUNTERS_MAX,
          ZN_REFUSED_over_limit);
     want(v->n_heard <= ZN_REPLICAS_MAX, ZN_REFUSED_over_limit);
@@ -200,7 +201,7 @@ static uint64_t faults_of(const Body *b)
     faults = 0;
     want(!has_field_0(&b->base), ZN_REFUSED_bad_protobuf);
     want(b->type >= 0 && b->type <= 2, ZN_REFUSED_unknown_type);
-    want(b->kind >= 0 && b->kind <= 10, ZN_REFUSED_unknown_kind);
+    want(b->kind >= 0 && b->kind <= 11, ZN_REFUSED_unknown_kind);
     for (size_t i = 0; i < b->n_deliveries && i < ZN_REPLICAS_MAX; i++) {
         want_text(b->deliveries[i]->name, ZN_NAME_MAX);
         want(b->deliveries[i]->outcome >= 1 && b->deliveries[i]->outcome <= 5,
@@ -430,6 +431,8 @@ static Zmqnet__Wire__StatusView *fill_status(const zmqnet_status *s)
     to->peers_hash = s->peers_hash;
     to->keys_hash = s->keys_hash;
     to->unlisted = text(s->unlisted);
+    to->cluster_problem_code = s->cluster_problem_code;
+    to->cluster_problem = text(s->cluster_problem);
     to->n_peers = s->peers_n;
     to->peers = theirs.peers_at;
     for (size_t i = 0; i < s->peers_n; i++)
@@ -644,7 +647,7 @@ static struct {
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     struct zmqnet_function_status functions[FUNCTIONS_MAX];
     zmqnet_status status;
-    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 21 * ZN_RAFT_LOGS_MAX +
+    char texts[4 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 21 * ZN_RAFT_LOGS_MAX +
                ZN_RAFT_MEMBERS_MAX + 2 * FUNCTIONS_MAX][ZN_SHARDS_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
@@ -841,6 +844,8 @@ static const zmqnet_status *some_status(void)
         .peers_hash = number(),
         .keys_hash = number(),
         .unlisted = some_text(ZN_NAME_LIST_MAX),
+        .cluster_problem_code = (uint32_t)number(),
+        .cluster_problem = some_text(ZN_SHARDS_MAX),
         .peers_n = some_length(ZN_REPLICAS_MAX),
         .peers = ours.peers,
         .counters_n = some_length(ZN_STATUS_COUNTERS_MAX),
@@ -973,7 +978,7 @@ static void put_varint(uint64_t v, size_t room)
  * Delivery. "K" are connections. */
 static const struct grammar {
     const char *types;
-} body = {"0220101000000R12101100VK100100010"}, delivery = {"200002"}, view = {"210PCHS0L1"},
+} body = {"0220101000000R12101100VK100100010"}, delivery = {"200002"}, view = {"210PCHS0L11202"},
   peer = {"2200000000000000000000"}, counter = {"20"}, heard = {"20K"}, step = {"0000000"},
   raft_log = {"200000000022000"};
 

@@ -190,6 +190,11 @@ static const zmqnet_status golden_log_status = {
     .keys_hash = 0x0807060504030201, .unlisted = "delta",
 };
 
+/* A machine of a managed cluster that has a problem. */
+static const zmqnet_status golden_cluster_status = {
+    .name = "bravo", .cluster_problem_code = 300, .cluster_problem = "alpha has also recovered",
+};
+
 /* `body` is the text of the body. */
 static struct zmqnet_delivery golden_deliveries[] = {
     {.name = "alpha", .outcome = ZMQNET_OUTCOME_ACKED, .rtt_us = 812},
@@ -414,6 +419,14 @@ const struct golden goldens[GOLDENS] = {
     {"x",
      {.kind = ZN_REPLY, .id = {0xdcd06162b3a25ba8, 1}, .interim = true},
      "1a0178200629a85ba2b36261d0dc3001980201"},
+    /* message:'{"op":"peers"}' kind:CLUSTER */
+    {"{\"op\":\"peers\"}", {.kind = ZN_CLUSTER}, "1a0e7b226f70223a227065657273227d200b"},
+    /* kind:REPLY origin:0xc0ffee00c0ffee seq:5
+     * status{name:"bravo" cluster_problem_code:300 cluster_problem:"alpha has also recovered"} */
+    {"",
+     {.kind = ZN_REPLY, .id = {INCARNATION_C, 5}, .status = &golden_cluster_status},
+     "200629eeffc000eeffc0003005ba01240a05627261766f68ac027218616c7068612068617320616c736f207265"
+     "636f7665726564"},
 };
 /* clang-format on */
 
@@ -436,6 +449,7 @@ static struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
 static struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
 static struct zmqnet_function_status functions[ZN_STATUS_FUNCTIONS_MAX / ZN_RAFT_LOGS_MAX];
 static char long_function[ZN_NAME_LIST_MAX + 1];
+static char long_problem[ZN_SHARDS_MAX + 1];
 static zmqnet_status status;
 
 void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_blob *body)
@@ -584,6 +598,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .cause = (enum zmqnet_cause)INT32_MAX,
             .code = i % 2 ? INT32_MAX : INT32_MIN,
         };
+    memset(long_problem, 'p', ZN_SHARDS_MAX);
     status = (zmqnet_status){
         .name = long_name,
         .incarnation = UINT64_MAX,
@@ -600,6 +615,8 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
         .steps_age_us = UINT64_MAX,
         .logs_n = ZN_RAFT_LOGS_MAX,
         .logs = logs,
+        .cluster_problem_code = UINT32_MAX,
+        .cluster_problem = long_problem,
     };
     *msg = (struct zn_msg){
         .type = type,
