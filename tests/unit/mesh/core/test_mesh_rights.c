@@ -61,6 +61,22 @@ TEST(clients_do_what_they_may)
     drive_close(&d);
 }
 
+/* The loop passes these connections to the cluster module, so this is a second barrier. */
+TEST(the_guests_of_a_managed_cluster_may_do_nothing)
+{
+    static const enum zn_proof proofs[] = {ZN_PROOF_INVITED, ZN_PROOF_RETIRED, ZN_PROOF_OUTDATED};
+    struct driver *d = drive_open_greeted(3, 0, (struct zn_mesh_config){0});
+    for (size_t i = 0; i < sizeof proofs / sizeof *proofs; i++) {
+        const struct zn_principal who = {
+            .proof = proofs[i], .index = 1, .may = ZMQNET_RIGHT_OPERATE};
+        assert_refused(d, who, submit(1));
+        assert_refused(d, who, drive_msg(ZN_SINGLE, ZN_LEGACY, ""));
+        assert_refused(d, who, drive_msg(ZN_BOUNCE, ZN_STATUS, ""));
+        assert_refused(d, who, hello("r1", INCARNATION_OF_CLIENT));
+    }
+    drive_close(&d);
+}
+
 /* Returns whether the coordinator r0 accepts a SUBMIT that contains this request. */
 static bool accepts(enum zmqnet_right may, const char *target, unsigned channel,
                     enum zn_log_operation operation, enum zmqnet_authority authority)

@@ -10,7 +10,7 @@
 
 static struct zn_key_pair link_of(uint8_t secret)
 {
-    struct zn_key_pair keys;
+    struct zn_key_pair keys = {0};
     memset(keys.secret_key, secret, sizeof keys.secret_key);
     int rc = crypto_scalarmult_base(keys.public_key, keys.secret_key);
     assert(rc == 0);

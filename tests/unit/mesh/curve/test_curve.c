@@ -327,6 +327,104 @@ TEST(test_a_listener_with_another_key_cannot_read_the_hello)
     assert_heard(&dialer, "");
 }
 
+/* ---- former keys ---- */
+
+/* Returns the keys of a listener that has rotated ZN_FORMER_KEYS_MAX times. The dialer knows only
+ * the former key at `position`. */
+static struct zn_key_pair rotated_keys(size_t position)
+{
+    struct zn_key_pair keys = {.former_n = ZN_FORMER_KEYS_MAX};
+    memset(keys.secret_key, 'n', ZN_KEY_BYTES);
+    zn_key_derive(keys.public_key, keys.secret_key);
+    memset(keys.former, 'f', sizeof keys.former);
+    memcpy(keys.former[position], test_keys(false)->secret_key, ZN_KEY_BYTES);
+    return keys;
+}
+
+static void shake_hands_with(struct side *dialer, struct side *listener,
+                             const struct zn_key_pair *listener_keys)
+{
+    curve_begin(dialer, true);
+    curve_begin(listener, false);
+    curve_of(listener)->own = listener_keys;
+    sides_talk(dialer, listener);
+}
+
+TEST(test_a_listener_answers_to_each_former_key_and_knows_which_was_dialled)
+{
+    for (size_t position = 0; position < ZN_FORMER_KEYS_MAX; position++) {
+        const struct zn_key_pair keys = rotated_keys(position);
+        struct side dialer, listener;
+        shake_hands_with(&dialer, &listener, &keys);
+        const struct zn_curve *curve = curve_of(&listener);
+        assert_memory_equal(curve->listener_key, test_keys(false)->public_key, ZN_KEY_BYTES);
+        assert_memory_equal(curve->their_key, test_keys(true)->public_key, ZN_KEY_BYTES);
+        side_write(&dialer, "question");
+        side_write(&listener, "answer");
+        sides_talk(&dialer, &listener);
+        assert_heard(&listener, "open\nframe question\n");
+        assert_heard(&dialer, "open\nframe answer\n");
+    }
+}
+
+TEST(test_a_listener_with_former_keys_answers_to_its_present_key)
+{
+    struct zn_key_pair keys = *test_keys(false);
+    struct side dialer, listener;
+    keys.former_n = ZN_FORMER_KEYS_MAX;
+    memset(keys.former, 'f', sizeof keys.former);
+    shake_hands_with(&dialer, &listener, &keys);
+    assert_memory_equal(curve_of(&listener)->listener_key, keys.public_key, ZN_KEY_BYTES);
+    assert_heard(&listener, "open\n");
+    assert_heard(&dialer, "open\n");
+}
+
+TEST(test_a_forgotten_former_key_is_refused)
+{
+    struct zn_key_pair keys = rotated_keys(ZN_FORMER_KEYS_MAX - 1);
+    struct side dialer, listener;
+    keys.former_n--;
+    shake_hands_with(&dialer, &listener, &keys);
+    assert_heard(&listener, "failed wrong_key\n");
+    assert_heard(&dialer, "");
+}
+
+TEST(test_a_dialer_never_presents_a_former_key)
+{
+    const struct zn_key_pair keys = rotated_keys(0);
+    struct side dialer, listener;
+    curve_begin(&dialer, true);
+    curve_begin(&listener, false);
+    curve_of(&dialer)->own = &keys;
+    sides_talk(&dialer, &listener);
+    assert_memory_equal(curve_of(&listener)->their_key, keys.public_key, ZN_KEY_BYTES);
+    assert_heard(&listener, "open\n");
+    assert_heard(&dialer, "open\n");
+}
+
+/* The first WELCOME has left when the listener rotates its key. */
+TEST(test_a_rotation_during_the_handshake_does_not_break_it)
+{
+    const struct zn_key_pair keys = rotated_keys(0);
+    struct side dialer, listener, *sides[] = {&dialer, &listener};
+    curve_begin(&dialer, true);
+    curve_begin(&listener, false);
+    memset(curve_of(&listener)->listener_key, 0, ZN_KEY_BYTES);
+    for (int turn = 0; sodium_is_zero(curve_of(&listener)->listener_key, ZN_KEY_BYTES); turn++) {
+        struct side *from = sides[turn % 2];
+        assert_true(turn < 10);
+        side_read(sides[(turn + 1) % 2], from->sent, from->sent_bytes);
+        from->sent_bytes = 0;
+    }
+    assert_false(listener.z.open);
+    curve_of(&listener)->own = &keys;
+    sides_talk(&dialer, &listener);
+    assert_heard(&listener, "open\n");
+    assert_heard(&dialer, "open\n");
+}
+
+/* ---- the order of the commands ---- */
+
 /* INITIATE needs the WELCOME of its own connection. */
 TEST(test_a_command_out_of_turn_is_refused)
 {
