@@ -9,9 +9,12 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "mesh/peers/json.h"
+#include "mesh/peers/parse.h"
 #include "mesh/peers/peers.h"
 
 #define DIAGS_MAX 8
+#define MEMBERS_BY_DEFAULT 7
 
 static void diags_check(int rc, const struct zmqnet_diag *diags, size_t n)
 {
@@ -42,26 +45,62 @@ static void replica_check(const zmqnet_peers *peers, size_t i)
     assert(r->port > 0);
 }
 
-/* The same replicas in another order and in other words. */
-static size_t write_plain(const zmqnet_peers *peers, char *out, size_t room)
+/* Returns a new object with those of the named members that `object` has. */
+static json_t *copy_members(const json_t *object, const char *const *names)
 {
-    size_t n = zmqnet_peers_count(peers), at = (size_t)snprintf(out, room, "{\"replicas\":[");
-    for (size_t i = n; i-- > 0;) {
-        const struct zmqnet_replica *r = zmqnet_peers_get(peers, i);
-        at += (size_t)snprintf(out + at, room - at, "{\"name\":\"%s\",\"address\":\"%s\"}%s",
-                               r->name, r->endpoint + strlen("tcp://"), i > 0 ? "," : "");
+    json_t *copy = json_object();
+    for (; *names; names++)
+        if (json_object_get(object, *names))
+            json_object_set(copy, *names, json_object_get(object, *names));
+    return copy;
+}
+
+/* The same mesh in another order and in other words. The order stays if it decides the roles. The
+ * machines of a managed cluster all move to one address, because its hashes cover no address. */
+static char *write_plain(const zmqnet_peers *peers)
+{
+    static const char *const of_root[] = {"clients",         "logs", "mesh", "security",
+                                          ZN_MANAGED_MEMBER, NULL};
+    static const char *const of_replica[] = {"name", "key", "log", "lead", "zone", NULL};
+    struct zn_diagnostics unread = {0};
+    json_t *root, *replicas = json_array();
+    int rc = zn_peers_json(peers->text, peers->text_bytes, &unread, &root);
+    assert(rc == 0);
+    for (size_t i = 0; i < peers->n; i++) {
+        const char *address = zmqnet_peers_get(peers, i)->endpoint + strlen("tcp://");
+        json_t *replica =
+            copy_members(json_array_get(json_object_get(root, "replicas"), i), of_replica);
+        zn_json_put(&replica, "address", json_string(peers->managed.is_on ? "moved:1" : address));
+        json_array_insert_new(replicas, peers->n <= MEMBERS_BY_DEFAULT ? 0 : i, replica);
     }
-    return at + (size_t)snprintf(out + at, room - at, "]}");
+    json_t *plain = copy_members(root, of_root);
+    zn_json_put(&plain, "replicas", replicas);
+    json_decref(root);
+    return zn_json_to_text(plain);
 }
 
 static void read_back(const zmqnet_peers *peers)
 {
-    static char text[ZN_REPLICAS_MAX * (ZN_NAME_MAX + ZN_HOST_MAX + 120)];
     zmqnet_peers *same;
-    size_t n = write_plain(peers, text, sizeof text);
-    int rc = zmqnet_peers_parse(text, n, &same, NULL, 0, NULL);
+    char *text = write_plain(peers);
+    assert(text);
+    int rc = zmqnet_peers_parse(text, strlen(text), &same, NULL, 0, NULL);
     assert(rc == 0 && same->hash == peers->hash && same->n == peers->n);
+    assert(same->names_hash == peers->names_hash && same->keys_hash == peers->keys_hash);
     zmqnet_peers_free(&same);
+    free(text);
+}
+
+static void managed_check(const zmqnet_peers *peers)
+{
+    const struct zn_managed *managed = &peers->managed;
+    assert(peers->security != ZMQNET_SECURITY_MOVING && peers->joining_n <= peers->n);
+    assert((managed->lineage.cluster_id == 0) == (managed->lineage.epochs_n == 0));
+    for (size_t i = 0; i < managed->guests_n; i++) {
+        struct zn_principal who;
+        bool is_known = zn_peers_owner(peers, managed->guests[i].key, &who);
+        assert(is_known && (who.proof < ZN_PROOF_INVITED || who.may == ZMQNET_RIGHT_NONE));
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
@@ -78,6 +117,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
         return 0;
     for (size_t i = 0; i < zmqnet_peers_count(peers); i++)
         replica_check(peers, i);
+    if (peers->managed.is_on)
+        managed_check(peers);
     read_back(peers);
     zmqnet_peers_free(&peers);
     zmqnet_peers_free(&again);
