@@ -55,6 +55,7 @@ with zmqnet.open(Shop, timeout=300, records_bytes_max=1 << 40, stop_snapshot_tim
         [name] = shop.client.peers.replicas
         return shop.client.status(name).logs["Shop"].records_bytes
 
+    shop.call(Shop.fill, 0, 0)  # afterwards the client knows the machine's name
     rows = 0
     while rows < options["rows"] or size() < options["mib"] << 20:
         end = min(rows + 2000, options["rows"] or sys.maxsize)

@@ -187,7 +187,7 @@ def test_typed_calls_and_the_command_line_reach_a_service():
         assert program("shop.using(key='')").startswith("ValueError")
 
         directory = mesh.dir / "shop.data"
-        command = ("-p", directory / "peers.json", "-t", "60s")
+        command = ("--data", directory, "-t", "60s")
         assert (
             zmqnet(
                 "send",
@@ -395,6 +395,7 @@ async def follow(watch):
 
 async def main():
     async with zmqnet.open(Shop, timeout=120) as shop:
+        await shop.call(Shop.left, "tea")  # afterwards the client knows the machine's name
         kept = [shop.watch(Shop.left, f"kept {i}") for i in range(100)]
         tasks = [asyncio.create_task(follow(watch)) for watch in [*kept, *(shop.watch(Shop.left, str(i)) for i in range(100))]]
         await held(shop, 200)
