@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The operations of a managed cluster. Each function takes the machine's directory and a timeout,
- * followed by its own arguments. It returns (status, text), followed by its result if it has one. */
+/* The operations of a managed cluster. Each function takes the machine's directory, a timeout, and
+ * its own arguments. It returns (status, text), followed by its result if it has one. */
 #include "native.h"
 
 #include "zmqnet_cluster.h"

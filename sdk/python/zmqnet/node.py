@@ -437,7 +437,10 @@ class Node:
             options["reload"] = os.fsencode(self._source)
             options["reload_key"] = self._key_path() if self._key else None
         has_own_key = peers and peers.is_managed and not self._key
-        options |= {"key": None if has_own_key else self._key_path(), "message_max": self._message_max}
+        options |= {
+            "key": None if has_own_key else self._key_path(),
+            "message_max": self._message_max,
+        }
         check(*self._handle.node.open(peers._file if peers else None, **options))
 
     def _key_path(self) -> bytes | None:
