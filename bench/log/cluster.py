@@ -66,7 +66,7 @@ def commits(peers, key):
 
 def broadcasts(peers, key):
     args = "bench", "-X", "--json", "-d", f"{RUN_MS}ms", "--warmup", "200ms", "--inflight", 64
-    return run(env.ZMQNET, "-p", peers, *args, extra_env=key).json["per_second"]
+    return run(env.ZMQNET, "-p", peers, *args, extra_env=key).json["throughput (msg/sec)"]
 
 
 def measure_rates(rounds):

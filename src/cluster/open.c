@@ -340,7 +340,8 @@ static int follow_name(struct opening *o)
     /* No other machine can have seen a later version, so the system log may start again. */
     stpcpy(zn_state_self(state)->name, name);
     stpcpy(state->name, name);
-    state->document.lineage.version++;
+    if (state->document.lineage.version < ZN_DOCUMENT_VERSION_MAX)
+        state->document.lineage.version++;
     state->resets_system_log = true;
     o->has_file = false;
     return 0;

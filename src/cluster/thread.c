@@ -46,7 +46,8 @@ static void add_contact(json_t **contacts, const struct zn_machine *machine,
     zn_json_append(contacts, contact);
 }
 
-/* A token names this machine first, because this machine is sure to know the invitation. */
+/* A token names this machine first, because this machine is sure to know the invitation. It names
+ * only machines that have stored the invitation, because any other one would refuse the token. */
 static void add_token_parts(struct zn_cluster *cluster, struct zn_answer *answer)
 {
     const struct zn_document *document = &cluster->state.document;
@@ -62,7 +63,7 @@ static void add_token_parts(struct zn_cluster *cluster, struct zn_answer *answer
     for (size_t i = 0, others_n = 0; i < document->machines_n && others_n < 2; i++) {
         const struct zn_machine *machine = &document->machines[i];
         if (machine == self || machine->phase != ZN_MACHINE_SETTLED ||
-            !(cluster->view.answered & zn_machine_bit(i)))
+            !(cluster->view.current & zn_machine_bit(i)))
             continue;
         add_contact(&contacts, machine, addresses);
         others_n++;

@@ -420,6 +420,11 @@ static enum zn_verdict remove_machine(const struct judging *j)
     if (!machine && !was_retired(document, edit->name, false))
         return REFUSE(j, ENOPEER, "the cluster has no machine %s. Its machines are: %s", edit->name,
                       names_of(document, UINT64_MAX).text);
+    /* The theft may become known only after the machine has been removed. */
+    if (!machine && edit->is_stolen && edit->since == 0 && document->invitations_n > 0) {
+        document->invitations_n = 0;
+        return check_majorities(j, UINT64_MAX);
+    }
     if (!machine || (edit->since != 0 && edit->since != machine->since))
         return edit->is_stolen ? await_revocation(j) : ZN_VERDICT_DONE;
 

@@ -69,7 +69,7 @@ struct zn_backup_options {
     bool needs_confirmation;
     /* For a client without `from`: take the backup from the survivor with the most data. */
     bool survivors;
-    /* With `survivors`: the caller has just found no leader, so the backup does not wait for one. */
+    /* With `survivors`: the caller has just found no leader, so the backup waits for none. */
     bool is_leaderless;
     /* Replace the existing file even if it is further ahead, or is from an unrelated log. */
     bool force;

@@ -802,6 +802,22 @@ TEST(the_key_of_a_leaving_machine_can_still_be_reported_as_stolen)
     assert_true(is_retired(MACHINE_KEY + 2));
 }
 
+TEST(a_theft_that_is_reported_after_the_removal_still_cancels_all_invitations)
+{
+    begin("ddd");
+    uint64_t since = document.machines[2].since;
+    assert_changes(invite(1, ""));
+    assert_changes(remove_machine("m2"));
+    settle();
+    assert_true(step());
+    settle();
+    assert_done(remove_as("m2", true, since)); /* a repetition has cancelled them already */
+    assert_changes(remove_stolen("m2"));
+    assert_refused(admit(1, "new", 2), ESECURITY, ZN_TOKEN_EXPIRED_TEXT);
+    settle();
+    assert_done(remove_stolen("m2"));
+}
+
 /* ---- rule 9 ---- */
 
 TEST(the_last_running_member_that_can_execute_a_service_stays_unless_it_is_stolen)
