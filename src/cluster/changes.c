@@ -28,7 +28,7 @@ static struct zn_edit_facts gather_facts(const struct zn_cluster *cluster)
     return facts;
 }
 
-static enum zn_verdict wait_because(struct zmqnet_diag *diag, const char *why)
+static enum zn_edit_verdict wait_because(struct zmqnet_diag *diag, const char *why)
 {
     zn_error_set(diag, ZMQNET_EUNKNOWN, "%s", why);
     return ZN_VERDICT_WAITS;
@@ -44,8 +44,8 @@ static bool is_stopping(const struct zn_exchange *all, size_t n, void *cluster)
 }
 
 /* Returns CHANGED if the leader has committed the edit, or had already done so. */
-static enum zn_verdict forward(struct zn_cluster *cluster, const json_t *request,
-                               struct zmqnet_diag *diag)
+static enum zn_edit_verdict forward(struct zn_cluster *cluster, const json_t *request,
+                                    struct zmqnet_diag *diag)
 {
     const struct zn_machine *leader = &cluster->state.document.machines[find_leader(cluster)];
     const struct zn_exchange_options options = {
@@ -62,15 +62,15 @@ static enum zn_verdict forward(struct zn_cluster *cluster, const json_t *request
     zn_json_put(&message, "edit", json_deep_copy(request));
     zn_cluster_exchange(&exchange, 1, message, options);
     json_t *answer = zn_cluster_take_answer(&exchange);
-    enum zn_verdict verdict = json_object_get(answer, "code")
-                                  ? zn_answer_read(answer, diag)
-                                  : wait_because(diag, "the leading machine has not answered");
+    enum zn_edit_verdict verdict = json_object_get(answer, "code")
+                                       ? zn_answer_read(answer, diag)
+                                       : wait_because(diag, "the leading machine has not answered");
     json_decref(answer);
     return verdict == ZN_VERDICT_DONE ? ZN_VERDICT_CHANGED : verdict;
 }
 
 /* Returns CHANGED if this machine can judge edits. */
-static enum zn_verdict refresh(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+static enum zn_edit_verdict refresh(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 {
     zn_system_log_follow(cluster);
     (void)zn_sync(cluster, ZN_SYNC_CONNECTED);
@@ -85,15 +85,15 @@ static enum zn_verdict refresh(struct zn_cluster *cluster, struct zmqnet_diag *d
 
 /* Applies the rules to a copy of the document. If `commits` is set and the edit changes something,
  * the leader commits that copy, and any other machine forwards the request. */
-static enum zn_verdict try_edit(struct zn_cluster *cluster, const json_t *request, bool commits,
-                                bool may_forward, struct zmqnet_diag *diag)
+static enum zn_edit_verdict try_edit(struct zn_cluster *cluster, const json_t *request,
+                                     bool commits, bool may_forward, struct zmqnet_diag *diag)
 {
     struct zn_edit edit;
     if (!zn_edit_from_json(request, &edit)) {
         zn_error_set(diag, ZMQNET_EINVAL, "the request is not valid");
         return ZN_VERDICT_REFUSED;
     }
-    enum zn_verdict verdict = refresh(cluster, diag);
+    enum zn_edit_verdict verdict = refresh(cluster, diag);
     if (verdict != ZN_VERDICT_CHANGED)
         return verdict;
     struct zn_document *next = malloc(sizeof *next);
@@ -131,16 +131,16 @@ void zn_changes_edit(struct zn_cluster *cluster, const json_t *request, bool was
 
 /* ---- rotating the key ---- */
 
-static enum zn_verdict edit_own_keys(struct zn_cluster *cluster, const char *op,
-                                     const struct zn_key_pair *keys, bool commits,
-                                     struct zmqnet_diag *diag)
+static enum zn_edit_verdict edit_own_keys(struct zn_cluster *cluster, const char *op,
+                                          const struct zn_key_pair *keys, bool commits,
+                                          struct zmqnet_diag *diag)
 {
     json_t *request = json_object();
     zn_json_put(&request, "op", json_string(op));
     zn_json_put(&request, "name", json_string(cluster->state.name));
     zn_json_put(&request, "key", zn_json_key(keys->public_key));
-    enum zn_verdict verdict = request ? try_edit(cluster, request, commits, true, diag)
-                                      : wait_because(diag, "out of memory");
+    enum zn_edit_verdict verdict = request ? try_edit(cluster, request, commits, true, diag)
+                                           : wait_because(diag, "out of memory");
     json_decref(request);
     return verdict;
 }
@@ -184,13 +184,13 @@ static void continue_rotation(struct zn_cluster *cluster, struct zmqnet_diag *di
         wait_because(diag, "a machine has not stored the new key yet");
 }
 
-static enum zn_verdict begin_rotation(struct zn_cluster *cluster, struct zmqnet_diag *diag)
+static enum zn_edit_verdict begin_rotation(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 {
     struct zn_key_pair *keys = zn_key_pair_new();
     if (!keys)
         return wait_because(diag, "out of memory");
     zn_key_pair_generate(keys->public_key, keys->secret_key);
-    enum zn_verdict verdict = edit_own_keys(cluster, "add_key", keys, false, diag);
+    enum zn_edit_verdict verdict = edit_own_keys(cluster, "add_key", keys, false, diag);
     if (verdict != ZN_VERDICT_CHANGED) {
         zn_key_pair_free(&keys);
         return verdict;

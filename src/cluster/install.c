@@ -356,7 +356,7 @@ char *zn_answer_to_text(struct zn_answer *answer)
     return zn_json_to_text(json);
 }
 
-enum zn_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag)
+enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag)
 {
     const json_t *code = json_object_get(answer, "code");
     const char *text = json_string_value(json_object_get(answer, "text"));

@@ -125,7 +125,7 @@ struct zn_cluster {
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat
  * the request. A repetition carries the member "resume" of the last answer. */
 struct zn_answer {
-    enum zn_verdict verdict; /* never CHANGED */
+    enum zn_edit_verdict verdict; /* never CHANGED */
     struct zmqnet_diag diag;
     json_t *json; /* further members; NULL: memory is short */
 };
@@ -171,7 +171,7 @@ json_t *zn_cluster_take_answer(struct zn_exchange *exchange);
 /* Takes over answer->json. Returns the text, or NULL if memory is short. Any thread. */
 char *zn_answer_to_text(struct zn_answer *answer);
 /* Returns the verdict of an answer, and sets `diag` unless it is DONE. Any thread. */
-enum zn_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag);
+enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag);
 
 /* ---- system_log.c ---- */
 

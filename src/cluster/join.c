@@ -220,8 +220,8 @@ static bool has_answer(const struct zn_exchange *all, size_t n, void *cluster)
     return zn_cluster_is_closing(cluster);
 }
 
-static enum zn_verdict explain_silence(const struct joining *j, const struct zn_exchange *all,
-                                       size_t n)
+static enum zn_edit_verdict explain_silence(const struct joining *j, const struct zn_exchange *all,
+                                            size_t n)
 {
     const struct zn_exchange *stranger = NULL;
     for (const struct zn_exchange *exchange = all; exchange < all + n; exchange++) {
@@ -248,8 +248,8 @@ static enum zn_verdict explain_silence(const struct joining *j, const struct zn_
 
 /* Sets *granted to the answer that admits this machine, and `dialled` to the address of its
  * sender. */
-static enum zn_verdict ask_once(const struct joining *j, json_t **granted,
-                                char dialled[ZN_ENDPOINT_MAX + 1], bool *was_sent)
+static enum zn_edit_verdict ask_once(const struct joining *j, json_t **granted,
+                                     char dialled[ZN_ENDPOINT_MAX + 1], bool *was_sent)
 {
     struct zn_exchange all[ZN_TOKEN_CONTACTS_MAX] = {0};
     size_t n = j->token->contacts_n;
@@ -266,7 +266,7 @@ static enum zn_verdict ask_once(const struct joining *j, json_t **granted,
     }
     zn_cluster_exchange(all, n, make_request(j), options);
     /* CHANGED stands for "no answer". */
-    enum zn_verdict verdict = ZN_VERDICT_CHANGED;
+    enum zn_edit_verdict verdict = ZN_VERDICT_CHANGED;
     for (size_t i = 0; i < n; i++) {
         json_t *answer = zn_cluster_take_answer(&all[i]);
         *was_sent |= all[i].was_sent;
@@ -286,7 +286,7 @@ static int ask(const struct joining *j, json_t **granted, char dialled[ZN_ENDPOI
     uint64_t blocked_until_us = UINT64_MAX;
     bool was_sent = false;
     for (;;) {
-        enum zn_verdict verdict = ask_once(j, granted, dialled, &was_sent);
+        enum zn_edit_verdict verdict = ask_once(j, granted, dialled, &was_sent);
         uint64_t now_us = zn_clock_us();
         if (verdict == ZN_VERDICT_DONE)
             return 0;

@@ -64,8 +64,8 @@ static void put_name(struct call *call, const char *name, bool may_be_empty)
 
 /* ---- asking the machine ---- */
 
-static enum zn_verdict explain_silence(struct call *call, const struct zn_exchange *exchange,
-                                       bool was_sent)
+static enum zn_edit_verdict explain_silence(struct call *call, const struct zn_exchange *exchange,
+                                            bool was_sent)
 {
     int error = exchange->error;
     /* A replica with a peers file answers with a message of another kind, or not at all. */
@@ -96,7 +96,7 @@ static enum zn_verdict explain_silence(struct call *call, const struct zn_exchan
     return call->awaits_replica ? ZN_VERDICT_WAITS : ZN_VERDICT_BLOCKED; /* it may be restarting */
 }
 
-static enum zn_verdict ask_once(struct call *call, bool *was_sent)
+static enum zn_edit_verdict ask_once(struct call *call, bool *was_sent)
 {
     struct zn_exchange exchange = {.data_dir = call->dir};
     if (call->until_us != UINT64_MAX)
@@ -128,7 +128,7 @@ static bool ask(struct call *call, bool is_repeatable)
         return false;
     for (;;) {
         bool is_sent_now = false;
-        enum zn_verdict verdict = ask_once(call, is_repeatable ? &was_sent : &is_sent_now);
+        enum zn_edit_verdict verdict = ask_once(call, is_repeatable ? &was_sent : &is_sent_now);
         uint64_t now_us = zn_clock_us();
         if (verdict == ZN_VERDICT_DONE) {
             *call->diag = (struct zmqnet_diag){0};

@@ -26,7 +26,7 @@ static void answer_with(struct zn_cluster *cluster, const struct zn_manager_mess
 }
 
 static void conclude(struct zn_cluster *cluster, const struct zn_manager_message *m,
-                     enum zn_verdict verdict, int code, const char *why)
+                     enum zn_edit_verdict verdict, int code, const char *why)
 {
     struct zn_answer answer = {.verdict = verdict, .json = json_object()};
     zn_error_set(&answer.diag, code, "%s", why);

@@ -254,7 +254,7 @@ static void try_edit(struct world *w, const json_t *request)
     if (!zn_edit_from_json(request, &edit))
         return;
     w->next = w->document;
-    enum zn_verdict verdict = zn_edit_apply(&w->next, &edit, &w->facts, &diag);
+    enum zn_edit_verdict verdict = zn_edit_apply(&w->next, &edit, &w->facts, &diag);
     if (verdict > ZN_VERDICT_CHANGED)
         check_diag(&diag);
     if (verdict != ZN_VERDICT_CHANGED)

@@ -76,8 +76,8 @@ struct judging {
     struct zmqnet_diag *diag;
 };
 
-__attribute__((format(printf, 4, 5))) static enum zn_verdict
-decide(const struct judging *j, enum zn_verdict verdict, int code, const char *format, ...)
+__attribute__((format(printf, 4, 5))) static enum zn_edit_verdict
+decide(const struct judging *j, enum zn_edit_verdict verdict, int code, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -115,7 +115,7 @@ static uint64_t in_phase(const struct zn_document *document, enum zn_machine_pha
 /* The functions named check_...() return CHANGED if they have no objection. */
 
 /* Rule 2. `staying` are the machines that may still vote after the edit. */
-static enum zn_verdict check_majorities(const struct judging *j, uint64_t staying)
+static enum zn_edit_verdict check_majorities(const struct judging *j, uint64_t staying)
 {
     const struct zn_cluster_view *view = j->view;
     uint64_t running = view->answered & ~in_phase(j->document, ZN_MACHINE_STOLEN);
@@ -142,7 +142,7 @@ static uint64_t find_behind(const struct zn_cluster_view *view, uint64_t exempt)
     return view->answered & ~view->current & ~exempt;
 }
 
-static enum zn_verdict check_versions(const struct judging *j, uint64_t exempt)
+static enum zn_edit_verdict check_versions(const struct judging *j, uint64_t exempt)
 {
     uint64_t behind = find_behind(j->view, exempt | in_phase(j->document, ZN_MACHINE_LEAVING));
     if (behind == 0)
@@ -152,7 +152,7 @@ static enum zn_verdict check_versions(const struct judging *j, uint64_t exempt)
 }
 
 /* Rule 10. */
-static enum zn_verdict await_revocation(const struct judging *j)
+static enum zn_edit_verdict await_revocation(const struct judging *j)
 {
     uint64_t all = zn_machine_bit(j->document->machines_n) - 1;
     uint64_t missing = all & ~j->view->current & ~in_phase(j->document, ZN_MACHINE_STOLEN);
@@ -165,14 +165,14 @@ static enum zn_verdict await_revocation(const struct judging *j)
                   j->edit->name, names_of(j->document, missing).text);
 }
 
-static enum zn_verdict check_new_key(const struct judging *j)
+static enum zn_edit_verdict check_new_key(const struct judging *j)
 {
     if (zn_document_count_key(j->document, j->edit->key) == 0)
         return ZN_VERDICT_CHANGED;
     return REFUSE(j, ESECURITY, "the key has been used before. Repeat the call with a new key");
 }
 
-static enum zn_verdict check_new_name(const struct judging *j)
+static enum zn_edit_verdict check_new_name(const struct judging *j)
 {
     const char *name = j->edit->name;
     int machine = zn_document_find(j->document, name);
@@ -194,7 +194,7 @@ static enum zn_verdict check_new_name(const struct judging *j)
 /* Evaluates a check, and returns its objection. */
 #define CHECK(check)                                                                               \
     do {                                                                                           \
-        enum zn_verdict objection = (check);                                                       \
+        enum zn_edit_verdict objection = (check);                                                  \
         if (objection != ZN_VERDICT_CHANGED)                                                       \
             return objection;                                                                      \
     } while (0)
@@ -249,7 +249,7 @@ static bool is_expired(const struct zn_invitation *invitation, uint64_t wall_s)
                            wall_s + ZN_TOKEN_WINDOW_S < invitation->issued_s);
 }
 
-static enum zn_verdict check_room(const struct judging *j, enum zmqnet_role role)
+static enum zn_edit_verdict check_room(const struct judging *j, enum zmqnet_role role)
 {
     const struct zn_document *document = j->document;
     if (document->machines_n == ZN_MACHINES_MAX)
@@ -263,7 +263,7 @@ static enum zn_verdict check_room(const struct judging *j, enum zmqnet_role role
     return ZN_VERDICT_CHANGED;
 }
 
-static enum zn_verdict invite(const struct judging *j)
+static enum zn_edit_verdict invite(const struct judging *j)
 {
     struct zn_document *document = j->document;
     if (zn_document_find_invitation(document, j->edit->key) >= 0)
@@ -298,8 +298,8 @@ static const json_t *find_report(const json_t *reports, const char *log)
 
 #define SAME_RELEASE "Install the release that the cluster runs. The token remains valid"
 
-static enum zn_verdict check_service(const struct judging *j, const struct zn_log_view *log,
-                                     bool keeps_state)
+static enum zn_edit_verdict check_service(const struct judging *j, const struct zn_log_view *log,
+                                          bool keeps_state)
 {
     const json_t *report = find_report(j->edit->logs, log->name);
     const char *service = log->name[0] ? log->name : log->program;
@@ -332,7 +332,7 @@ static enum zn_verdict check_service(const struct judging *j, const struct zn_lo
 }
 
 /* Rule 5. A machine without a role only sends messages, and may run any program. */
-static enum zn_verdict check_services(const struct judging *j, enum zmqnet_role role)
+static enum zn_edit_verdict check_services(const struct judging *j, enum zmqnet_role role)
 {
     const struct zn_cluster_view *view = j->view;
     if (role == ZMQNET_ROLE_NONE)
@@ -357,7 +357,7 @@ static enum zn_verdict check_services(const struct judging *j, enum zmqnet_role 
     return ZN_VERDICT_CHANGED;
 }
 
-static enum zn_verdict admit(const struct judging *j)
+static enum zn_edit_verdict admit(const struct judging *j)
 {
     struct zn_document *document = j->document;
     const struct zn_edit *edit = j->edit;
@@ -399,7 +399,8 @@ static enum zn_verdict admit(const struct judging *j)
 /* ---- leaving ---- */
 
 /* Rule 9. */
-static enum zn_verdict check_executors(const struct judging *j, uint64_t leaving, uint64_t members)
+static enum zn_edit_verdict check_executors(const struct judging *j, uint64_t leaving,
+                                            uint64_t members)
 {
     const struct zn_cluster_view *view = j->view;
     for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++)
@@ -411,7 +412,7 @@ static enum zn_verdict check_executors(const struct judging *j, uint64_t leaving
     return ZN_VERDICT_CHANGED;
 }
 
-static enum zn_verdict remove_machine(const struct judging *j)
+static enum zn_edit_verdict remove_machine(const struct judging *j)
 {
     struct zn_document *document = j->document;
     const struct zn_edit *edit = j->edit;
@@ -455,7 +456,7 @@ static enum zn_verdict remove_machine(const struct judging *j)
 
 /* ---- keys ---- */
 
-static enum zn_verdict rotate(const struct judging *j)
+static enum zn_edit_verdict rotate(const struct judging *j)
 {
     const struct zn_edit *edit = j->edit;
     int index = zn_document_find(j->document, edit->name);
@@ -482,7 +483,7 @@ static enum zn_verdict rotate(const struct judging *j)
     return ZN_VERDICT_CHANGED;
 }
 
-static enum zn_verdict grant(const struct judging *j)
+static enum zn_edit_verdict grant(const struct judging *j)
 {
     struct zn_document *document = j->document;
     int found = zn_document_find_client(document, j->edit->name);
@@ -503,7 +504,7 @@ static enum zn_verdict grant(const struct judging *j)
     return ZN_VERDICT_CHANGED;
 }
 
-static enum zn_verdict revoke_client(const struct judging *j)
+static enum zn_edit_verdict revoke_client(const struct judging *j)
 {
     struct zn_document *document = j->document;
     const char *name = j->edit->name;
@@ -520,17 +521,17 @@ static enum zn_verdict revoke_client(const struct judging *j)
     return ZN_VERDICT_CHANGED;
 }
 
-enum zn_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit *edit,
-                              const struct zn_edit_facts *facts, struct zmqnet_diag *diag)
+enum zn_edit_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit *edit,
+                                   const struct zn_edit_facts *facts, struct zmqnet_diag *diag)
 {
-    static enum zn_verdict (*const rules[])(const struct judging *) = {
+    static enum zn_edit_verdict (*const rules[])(const struct judging *) = {
         [ZN_EDIT_INVITE] = invite,         [ZN_EDIT_ADMIT] = admit,
         [ZN_EDIT_REMOVE] = remove_machine, [ZN_EDIT_ADD_KEY] = rotate,
         [ZN_EDIT_RETIRE_KEY] = rotate,     [ZN_EDIT_GRANT] = grant,
         [ZN_EDIT_REVOKE] = revoke_client,
     };
     const struct judging j = {document, edit, facts, facts->view, diag};
-    enum zn_verdict verdict = rules[edit->kind](&j);
+    enum zn_edit_verdict verdict = rules[edit->kind](&j);
     if (verdict == ZN_VERDICT_CHANGED && document->lineage.version == ZN_DOCUMENT_VERSION_MAX)
         return REFUSE(&j, ESTATE,
                       "the cluster's document has the highest possible version, which suggests "

@@ -76,7 +76,7 @@ struct zn_edit_facts {
 };
 
 /* Each verdict except the first two comes with a diagnostic. */
-enum zn_verdict {
+enum zn_edit_verdict {
     ZN_VERDICT_DONE,
     ZN_VERDICT_CHANGED, /* the document is now the next version, which must be committed */
     ZN_VERDICT_WAITS,   /* repeating the edit will probably succeed */
@@ -86,8 +86,8 @@ enum zn_verdict {
 
 /* Applies an edit. Pass a copy, because the document is unspecified unless the verdict is
  * CHANGED. */
-enum zn_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit *edit,
-                              const struct zn_edit_facts *facts, struct zmqnet_diag *diag);
+enum zn_edit_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit *edit,
+                                   const struct zn_edit_facts *facts, struct zmqnet_diag *diag);
 
 /* Returns whether a second step may be due: a promotion, the end of a removal, or the deletion of
  * an invitation. The leader derives these steps from the document alone. */

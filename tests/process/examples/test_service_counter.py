@@ -41,17 +41,17 @@ def test_a_sole_replica_needs_no_option_and_survives_a_crash():
     with Log(1) as log:
         log.path.unlink()
         counter = start(log)
-        assert [count(log, "counter.data/peers.json") for _ in range(2)] == [1, 2]
-        peers = (log.dir / "counter.data/peers.json").read_text()
+        assert [count(log, "counter.data/cluster.json") for _ in range(2)] == [1, 2]
+        peers = (log.dir / "counter.data/cluster.json").read_text()
         assert "key" in json.loads(peers)["replicas"][0]
 
         second = start(log)
         assert second.wait() == 1 and "in use by another process" in second.err.text()
-        assert (log.dir / "counter.data/peers.json").read_text() == peers
+        assert (log.dir / "counter.data/cluster.json").read_text() == peers
 
         counter.kill()
         counter = start(log)
-        assert count(log, "counter.data/peers.json") == 3
+        assert count(log, "counter.data/cluster.json") == 3
         counter.signal(signal.SIGINT)
         assert counter.wait(30) == 0
 

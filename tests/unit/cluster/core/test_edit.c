@@ -72,13 +72,13 @@ static void commit(void)
 }
 
 /* Takes over the request. */
-static enum zn_verdict apply(json_t *request)
+static enum zn_edit_verdict apply(json_t *request)
 {
     struct zn_edit edit;
     assert_true(zn_edit_from_json(request, &edit));
     next = document;
     diag = (struct zmqnet_diag){0};
-    enum zn_verdict verdict = zn_edit_apply(&next, &edit, &facts, &diag);
+    enum zn_edit_verdict verdict = zn_edit_apply(&next, &edit, &facts, &diag);
     json_decref(request);
     if (verdict == CHANGED)
         commit();
@@ -97,35 +97,35 @@ static bool step(void)
     return true;
 }
 
-static enum zn_verdict invite(size_t key_number, const char *role)
+static enum zn_edit_verdict invite(size_t key_number, const char *role)
 {
     return apply(
         json_pack("{ss ss so}", "op", "invite", "role", role, "key", zn_json_key(key(key_number))));
 }
 
-static enum zn_verdict admit(size_t invitation, const char *name, size_t key_number)
+static enum zn_edit_verdict admit(size_t invitation, const char *name, size_t key_number)
 {
     return apply(json_pack("{ss ss ss so so so}", "op", "admit", "name", name, "address",
                            "joiner:1", "invitation", zn_json_key(key(invitation)), "key",
                            zn_json_key(key(key_number)), "logs", parse_json(joiner_logs)));
 }
 
-static enum zn_verdict remove_as(const char *name, bool is_stolen, uint64_t since)
+static enum zn_edit_verdict remove_as(const char *name, bool is_stolen, uint64_t since)
 {
     return apply(json_pack("{ss ss sb sI}", "op", "remove", "name", name, "is_stolen", is_stolen,
                            "resume", (json_int_t)since));
 }
 
-static enum zn_verdict remove_machine(const char *name) { return remove_as(name, false, 0); }
-static enum zn_verdict remove_stolen(const char *name) { return remove_as(name, true, 0); }
+static enum zn_edit_verdict remove_machine(const char *name) { return remove_as(name, false, 0); }
+static enum zn_edit_verdict remove_stolen(const char *name) { return remove_as(name, true, 0); }
 
-static enum zn_verdict with_key(const char *op, const char *name, size_t key_number)
+static enum zn_edit_verdict with_key(const char *op, const char *name, size_t key_number)
 {
     return apply(json_pack("{ss ss si so}", "op", op, "name", name, "may", ZMQNET_RIGHT_READ, "key",
                            zn_json_key(key(key_number))));
 }
 
-static enum zn_verdict revoke_client(const char *name)
+static enum zn_edit_verdict revoke_client(const char *name)
 {
     return apply(json_pack("{ss ss}", "op", "revoke", "name", name));
 }
@@ -151,7 +151,7 @@ static bool is_retired(size_t key_number)
 #define assert_no_majority(call, part) assert_verdict(call, BLOCKED, ENOQUORUM, part)
 
 /* Returns the verdict on a new machine with a new invitation. */
-static enum zn_verdict join(const char *name, enum zmqnet_role role)
+static enum zn_edit_verdict join(const char *name, enum zmqnet_role role)
 {
     document.invitations_n = 0;
     add_invitation(&document, role);
@@ -224,7 +224,7 @@ static void begin_with_everything(void)
     document.machines[1].keys.n = 2;
 }
 
-static enum zn_verdict apply_kind(int kind)
+static enum zn_edit_verdict apply_kind(int kind)
 {
     switch ((enum zn_edit_kind)kind) {
     case ZN_EDIT_INVITE: return invite(1, "");
