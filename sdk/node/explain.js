@@ -9,13 +9,15 @@ import { genericErrors, textOf } from "./errors.js";
 const MIB = 1 << 20;
 const CHANNEL_REPLICAS = 128; // ZMQNET_CHANNEL_REPLICAS
 const SEE_STATUS = "health() reports the cause";
-const KEY_ADVICE = "Check that this process uses the right key file, and the replicas' peers file";
+const KEY_ADVICE =
+    "Check that this process uses the right key file, and the replicas' peers file. In a managed " +
+    "cluster, the client may have been revoked, and then needs a new grant";
 const ADVICE = {
     MESH: KEY_ADVICE,
     SECURITY: KEY_ADVICE,
     ITS_KEY: KEY_ADVICE,
     OUR_KEY: KEY_ADVICE,
-    NO_RIGHT: 'Use a key whose "may" in the peers file allows this call',
+    NO_RIGHT: 'Use a key whose "may" in the peers file, or whose grant, allows this call',
     LEGACY: "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out",
 };
 

@@ -19,6 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
@@ -47,6 +48,11 @@ enum zn_logs_found {
 
 /* Returns 0, or the code of `diag`. Changes nothing. */
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
+
+/* Looks for a log in `log_dir` whose name is not among `open`. Returns 1 and sets `name` if there
+ * is such a log. Otherwise returns 0, or the code of `diag`. */
+int zn_machine_find_closed_log(const char *log_dir, const char *const *open, size_t open_n,
+                               char name[ZN_NAME_MAX + 1], struct zmqnet_diag *diag);
 
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
  * has other machines or clients, or must still tell other machines of its recovery. */

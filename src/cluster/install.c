@@ -120,6 +120,10 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                  strerror(cluster->store_error));
         return ZMQNET_PROBLEM_DISK_FAILED;
     }
+    if (cluster->join_obstacle.code != 0) {
+        snprintf(text, size, "The machine keeps trying, but %.470s", cluster->join_obstacle.text);
+        return ZMQNET_PROBLEM_NOT_SERVING;
+    }
     if (zn_cluster_needed_suspension(cluster) != ZN_SUSPEND_NOTHING) {
         snprintf(text, size, "%s",
                  state->aside_id != 0 ? "Its program must close the service, and open it again"

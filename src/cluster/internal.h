@@ -114,10 +114,11 @@ struct zn_cluster {
     /* These belong to the thread, and before that to zmqnet_cluster_open(). */
     struct zn_machine_state state;
     struct zn_first_join first_join;
-    enum zn_suspension suspension; /* of a join or a recovery that is in progress */
-    bool is_stored, is_installed;  /* the disk and the node have `state` */
-    int store_error;               /* the errno of the last attempt to store it */
-    struct zn_cluster_view view;   /* from the last sync, and valid for state.document */
+    enum zn_suspension suspension;    /* of a join or a recovery that is in progress */
+    struct zmqnet_diag join_obstacle; /* why the join in progress has not succeeded; code 0: none */
+    bool is_stored, is_installed;     /* the disk and the node have `state` */
+    int store_error;                  /* the errno of the last attempt to store it */
+    struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that has recovered too; or "" */
 };

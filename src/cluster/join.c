@@ -128,6 +128,24 @@ static void compare_indexes(struct zn_cluster *cluster, void *arg)
                                      zn_group_summarize(c->raft->group).raft.last_index == c->index;
 }
 
+/* The join would also set aside a log that the program has not opened. */
+static int check_closed_logs(const struct joining *j, const struct inventory *inventory)
+{
+    const char *open[ZN_RAFT_LOGS_MAX];
+    char name[ZN_NAME_MAX + 1];
+    for (size_t i = 0; i < inventory->n; i++)
+        open[i] = inventory->logs[i].raft->actor->options->name;
+    int rc =
+        zn_machine_find_closed_log(j->cluster->log_dir.text, open, inventory->n, name, j->diag);
+    if (rc <= 0)
+        return rc;
+    return zn_error_set(j->diag, ZMQNET_EHASDATA,
+                        "this machine may have data in %s, which the program has not opened. To "
+                        "join anyway, and to keep that data in another directory, set the option "
+                        "`set_aside`",
+                        name[0] ? name : "the unnamed log");
+}
+
 /* Returns 0, or the code of `diag`. */
 static int read_logs(const struct joining *j, struct inventory *inventory)
 {
@@ -148,7 +166,7 @@ static int read_logs(const struct joining *j, struct inventory *inventory)
                               "anyway, set the option `set_aside`",
                               zmqnet_error_text(c->waiter.rc));
     }
-    return rc;
+    return rc != 0 ? rc : check_closed_logs(j, inventory);
 }
 
 /* A suspended log cannot be read. So the logs are read first, and must not have grown by the time
@@ -252,7 +270,7 @@ static enum zn_edit_verdict ask_once(const struct joining *j, json_t **granted,
                                      char dialled[ZN_ENDPOINT_MAX + 1], bool *was_sent)
 {
     struct zn_exchange all[ZN_TOKEN_CONTACTS_MAX] = {0};
-    size_t n = j->token->contacts_n;
+    size_t n = 0;
     uint64_t until_us = zn_clock_us() + ZN_SYNC_US + ZN_COMMIT_US;
     const struct zn_exchange_options options = {
         .keys = j->invitation,
@@ -260,9 +278,20 @@ static enum zn_edit_verdict ask_once(const struct joining *j, json_t **granted,
         .is_over = has_answer,
         .arg = j->cluster,
     };
-    for (size_t i = 0; i < n; i++) {
-        stpcpy(all[i].address, j->token->contacts[i].address);
-        memcpy(all[i].key, j->token->contacts[i].key, ZN_KEY_BYTES);
+    /* Without `advertise`, the cluster dials the address from which the request has come. */
+    bool lacks_ipv6 = !j->advertised[0] && strcmp(j->listen_host, "0.0.0.0") == 0;
+    for (size_t i = 0; i < j->token->contacts_n; i++) {
+        const struct zn_token_contact *contact = &j->token->contacts[i];
+        if (lacks_ipv6 && contact->address[0] == '[')
+            continue;
+        stpcpy(all[n].address, contact->address);
+        memcpy(all[n++].key, contact->key, ZN_KEY_BYTES);
+    }
+    if (n == 0) {
+        zn_error_set(j->diag, ZMQNET_ECONFIG,
+                     "the cluster uses IPv6, but this machine listens only on IPv4. Set the option "
+                     "`listen` to [::]. The token remains valid");
+        return ZN_VERDICT_REFUSED;
     }
     zn_cluster_exchange(all, n, make_request(j), options);
     /* CHANGED stands for "no answer". */
@@ -290,6 +319,8 @@ static int ask(const struct joining *j, json_t **granted, char dialled[ZN_ENDPOI
         uint64_t now_us = zn_clock_us();
         if (verdict == ZN_VERDICT_DONE)
             return 0;
+        j->cluster->join_obstacle = *j->diag;
+        zn_cluster_publish(j->cluster);
         if (verdict != ZN_VERDICT_BLOCKED)
             blocked_until_us = UINT64_MAX;
         else if (blocked_until_us == UINT64_MAX)
@@ -359,6 +390,7 @@ static int present_token(struct joining *j)
     int rc = document ? store_join_key(j) : zn_error_set(j->diag, ZMQNET_ENOMEM, "out of memory");
     if (rc == 0)
         rc = ask(j, &granted, dialled);
+    cluster->join_obstacle.code = 0;
     if (rc == 0)
         rc = read_document(j, granted, dialled, document);
     if (rc == 0)

@@ -356,9 +356,14 @@ static void drop_token_if_ignored(struct zn_cluster *cluster)
     if (!token || state->standing == ZN_UNJOINED)
         return;
     zn_key_derive(invitation, token->secret_key);
+    /* The first machine may share its configuration with the machines that it has invited. A copy
+     * of that machine's directory does not know the invitation, and must join. */
+    const struct zn_document *document = &state->document;
+    bool has_invited =
+        document->lineage.cluster_id == token->cluster_id &&
+        (document->retired_n > 0 || zn_document_find_invitation(document, invitation) >= 0);
     bool has_joined = memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0 ||
-                      state->document.machines_n > 1 ||
-                      state->document.lineage.cluster_id == token->cluster_id;
+                      document->machines_n > 1 || has_invited;
     if (state->standing == ZN_JOINED
             ? !has_joined
             : memcmp(state->used_invitation, invitation, ZN_KEY_BYTES) != 0)

@@ -80,17 +80,20 @@ static enum zn_edit_verdict explain_silence(struct call *call, const struct zn_e
     if (was_sent && call->diag->code == ZMQNET_EUNKNOWN && error == ETIMEDOUT)
         return ZN_VERDICT_WAITS; /* the last answer says more */
     if (was_sent) {
-        zn_error_set_for_path(call->diag, ZMQNET_EUNKNOWN, call->dir,
-                              ": the machine has not answered (%s). Check whether it is running, "
-                              "and repeat the call",
-                              strerror(error));
+        zn_error_set_for_path(
+            call->diag, ZMQNET_EUNKNOWN, call->dir,
+            ": the machine has not answered (%s). It may have stopped, or may be "
+            "busy with a join or a recovery. Check its health, and repeat the call",
+            strerror(error));
         return ZN_VERDICT_WAITS;
     }
     int rc = zn_local_explain(call->dir, error, call->diag);
     if (rc == ZMQNET_ENEVERSENT || (rc == ZMQNET_ECONFIG && call->awaits_replica))
-        zn_error_set_for_path(call->diag, ZMQNET_ENEVERSENT, call->dir,
-                              ": no machine is running in this directory (%s). Start it",
-                              strerror(error));
+        zn_error_set_for_path(
+            call->diag, ZMQNET_ENEVERSENT, call->dir,
+            ": no machine is running in this directory (%s). Check the directory, "
+            "and start the machine",
+            strerror(error));
     if (call->diag->code != ZMQNET_ENEVERSENT)
         return ZN_VERDICT_REFUSED;
     return call->awaits_replica ? ZN_VERDICT_WAITS : ZN_VERDICT_BLOCKED; /* it may be restarting */

@@ -280,11 +280,77 @@ static int use_survivors(struct recovering *r, size_t log)
         return rc;
     size_t self = (size_t)zn_document_find(document, cluster->state.name);
     bool is_complete = view && zn_view_has_all_writes(document, view, self);
-    say(r, "The data of %s comes from %s. %s", title_of(r->logs[log]), via,
-        is_complete
-            ? "No acknowledged write is lost, unless this machine was reverted to an older state."
-            : "The last writes are lost if only the missing machines had stored them.");
+    const char *loss = "The last writes are lost if only the missing machines had stored them.";
+    if (is_complete)
+        loss = "No acknowledged write is lost, unless this machine was reverted to an older state.";
+    else if (view && zn_is_majority(cluster->view.answered & ~zn_machine_bit(self), view->voters))
+        loss = "The other machines are still serving it, and all writes that they have "
+               "acknowledged since the recovery began are lost.";
+    say(r, "The data of %s comes from %s. %s", title_of(r->logs[log]), via, loss);
     r->report.may_have_lost_writes |= !is_complete;
+    return 0;
+}
+
+/* The recovery sets the data of every log aside, but can restore only the logs that are open. */
+static int check_all_are_open(const struct recovering *r)
+{
+    const struct zn_cluster_view *view = &r->cluster->view;
+    const char *open[ZN_RAFT_LOGS_MAX];
+    char name[ZN_NAME_MAX + 1];
+    for (size_t i = 0; i < r->logs_n; i++)
+        open[i] = name_of(r->logs[i]);
+    int rc = zn_machine_find_closed_log(r->cluster->log_dir.text, open, r->logs_n, name, r->diag);
+    for (const struct zn_log_view *log = view->logs; rc == 0 && log < view->logs + view->logs_n;
+         log++) {
+        size_t i = 0;
+        while (i < r->logs_n && strcmp(open[i], log->name) != 0)
+            i++;
+        rc = i == r->logs_n && log->term != 0 && !zn_name_is_system_log(log->name);
+        stpcpy(name, log->name);
+    }
+    if (rc <= 0)
+        return rc;
+    return zn_error_set(r->diag, ZMQNET_ECONFIG,
+                        "the cluster has data of %s, which this program has not opened, and which "
+                        "the recovery would therefore lose. Nothing was changed. Recover from a "
+                        "program that opens all services. If that service is no longer needed, "
+                        "remove it with `zmqnet remove`",
+                        name[0] ? name : "the unnamed log");
+}
+
+/* A new log needs the consent of every member. So a log that this member has never started has no
+ * data anywhere. That is the case for a service that the latest release has added. */
+static bool is_new(const struct recovering *r, size_t log)
+{
+    struct zn_cluster *cluster = r->cluster;
+    const struct zn_document *document = &cluster->state.document;
+    const struct zn_log_view *view = zn_view_find(&cluster->view, name_of(r->logs[log]));
+    uint64_t self = zn_machine_bit((size_t)zn_document_find(document, cluster->state.name));
+    return view && view->term == 0 &&
+           (view->intact & zn_document_with_role(document, ZMQNET_ROLE_MEMBER) & self);
+}
+
+static int use_all_survivors(struct recovering *r)
+{
+    bool has_any_source = false;
+    for (size_t i = 0; i < r->logs_n; i++) {
+        if (!r->has_source[i] && !is_new(r, i) && use_survivors(r, i) != 0)
+            return r->diag->code;
+        has_any_source |= r->has_source[i];
+    }
+    for (size_t i = 0; i < r->logs_n; i++) {
+        if (r->has_source[i])
+            continue;
+        /* If all logs seem to be new, the machine has more probably lost its data. */
+        if (!has_any_source)
+            return zn_error_set(r->diag, ZMQNET_ECONFIG,
+                                "no running machine has the data of %s. Nothing was changed. Pass "
+                                "a backup",
+                                title_of(r->logs[i]));
+        say(r, "No running machine has ever had data of %s, so it starts empty.",
+            title_of(r->logs[i]));
+        r->report.may_have_lost_writes = true;
+    }
     return 0;
 }
 
@@ -299,9 +365,8 @@ static int collect_sources(struct recovering *r)
     if (r->backup && use_given_backups(r) != 0)
         return r->diag->code;
     zn_cluster_suspend(cluster, ZN_SUSPEND_VOTING);
-    for (size_t i = 0; i < r->logs_n; i++)
-        if (!r->has_source[i] && use_survivors(r, i) != 0)
-            return r->diag->code;
+    if (use_all_survivors(r) != 0)
+        return r->diag->code;
     if (zn_fs_free_bytes(cluster->dir_fd, &free_bytes) == 0 && free_bytes < r->needed_bytes)
         return zn_error_set_for_path(r->diag, ZMQNET_ENOSPACE, cluster->dir,
                                      ": the recovery needs %" PRIu64
@@ -343,7 +408,8 @@ static void drop_other_machines(struct recovering *r)
                "serve this data, stop them yourself.");
     else
         say(r,
-            "These machines were dropped: %s. Each stops when it reaches this machine, and then "
+            "These machines were dropped: %s. Each stops serving when it reaches this machine, and "
+            "then "
             "needs a new token.%s If machines were reverted to snapshots, repeat your latest "
             "revocations.",
             names,
@@ -382,6 +448,8 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
         rc = zn_error_set(r.diag, ZMQNET_ESTATE, "the last recovery has not finished yet");
     if (rc == 0)
         rc = check_need(&r);
+    if (rc == 0)
+        rc = check_all_are_open(&r);
     if (rc == 0 && (rc = collect_sources(&r)) != 0)
         (void)zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR);
     if (rc == 0)

@@ -108,7 +108,9 @@ static const char *find_unreadiness(struct zn_cluster *cluster)
         zn_document_role(document, (size_t)zn_document_find(document, status->name));
     for (size_t i = 0; i < status->logs_n; i++)
         if (!status->logs[i].ready || zn_status_member(&status->logs[i], status->name).role != role)
-            return "the machine is not ready in all of its logs. The health report says why";
+            return status->logs[i].problem[0]
+                       ? status->logs[i].problem
+                       : "the machine is not ready in all of its logs. The health report says why";
     if (!cluster->system_log)
         return NULL;
     struct zmqnet_raft_status log;

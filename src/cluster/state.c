@@ -28,14 +28,22 @@ bool zn_state_is_new_cluster(const struct zn_machine_state *state)
 
 /* ---- the peers file ---- */
 
+/* A superseded machine may have the only copy of some writes. It keeps its role, because only then
+ * does it load its state, from which an operator can take a backup. */
 static json_t *peers_of_outsider(const struct zn_machine_state *state)
 {
+    const struct zn_document *document = &state->document;
+    enum zmqnet_role role = ZMQNET_ROLE_NONE;
+    if (state->standing == ZN_SUPERSEDED &&
+        zn_document_role(document, (size_t)zn_document_find(document, state->name)) ==
+            ZMQNET_ROLE_MEMBER)
+        role = ZMQNET_ROLE_MEMBER;
     json_t *root = json_object(), *replicas = json_array(), *replica = json_object();
     json_t *managed = zn_lineage_to_json(&(struct zn_lineage){0}), *joining = json_array();
     zn_json_put(&replica, "name", json_string(state->name));
     zn_json_put(&replica, "address", json_string(state->address));
     zn_json_put(&replica, "key", zn_json_key(state->keys->public_key));
-    zn_json_put(&replica, "log", json_string("none"));
+    zn_json_put(&replica, "log", json_string(zmqnet_role_name(role)));
     zn_json_append(&replicas, replica);
     zn_json_append(&joining, json_string(state->name));
     zn_json_put(&managed, "joining", joining);

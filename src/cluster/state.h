@@ -77,7 +77,7 @@ bool zn_state_needs_repair(const char *dir);
 int zn_state_store(const struct zn_machine_state *state, const char *dir);
 
 /* Builds the peers file for the machine's node. Unless the machine is JOINED, that file lists only
- * the machine itself, without a role. Returns 0 or ZMQNET_ENOMEM. */
+ * the machine itself. Returns 0 or ZMQNET_ENOMEM. */
 int zn_state_peers(const struct zn_machine_state *state, zmqnet_peers **peers);
 
 #endif

@@ -152,6 +152,12 @@ static int check_backup(const char *path, struct zmqnet_diag *diag, void *arg)
                             "the data of %s has the version %u, but this release runs only on "
                             "version %u. Upgrade this machine first, or use an older backup",
                             driver->raft->actor->options->name, version, report.release_version);
+    if (version != 0 && version < driver->core.release.options.oldest_version)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the data of %s has the version %u, but this release can migrate only "
+                            "from version %u. Use a newer backup, or an older release",
+                            driver->raft->actor->options->name, version,
+                            driver->core.release.options.oldest_version);
     return 0;
 }
 

@@ -58,6 +58,16 @@ static bool has_entry(const char *dir, const char *name)
     return zn_fs_access(zn_path_in(dir, name).text) == 0;
 }
 
+/* Returns whether ./peers.json is a valid peers file, and lacks this replica. */
+static bool is_unlisted(const char *name)
+{
+    zmqnet_peers *peers = NULL;
+    bool lacks_it = zmqnet_peers_load("peers.json", &peers, NULL, 0, NULL) == 0 &&
+                    zmqnet_peers_find(peers, name) < 0;
+    zmqnet_peers_free(&peers);
+    return lacks_it;
+}
+
 /* For a service that was given no peers file. ./peers.json counts only if there is a reason to
  * think that it is meant, because a working directory may have that file for another purpose. */
 static bool is_managed(const struct zn_service_settings *settings, bool is_client)
@@ -66,7 +76,8 @@ static bool is_managed(const struct zn_service_settings *settings, bool is_clien
     if (!has_outer_peers || (settings->join[0] && !is_client))
         return true;
     if (settings->name[0])
-        return zn_machine_is_bound(settings->dir);
+        return has_entry(settings->dir, ZN_MACHINE_FILE) &&
+               (zn_machine_is_bound(settings->dir) || is_unlisted(settings->name));
     return !is_client || has_entry(settings->dir, ZN_MACHINE_FILE);
 }
 

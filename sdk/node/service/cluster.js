@@ -5,16 +5,21 @@ import { Operations, noCluster, operate } from "../cluster.js";
 import { STATUS, errorOf } from "../errors.js";
 
 const TIMEOUT_MS = 30000; // ZMQNET_CLUSTER_TIMEOUT_MS
+const START_FACTOR = 20;
 const SLICE_MS = 1000; // of a wait, after which it notices a close()
 
 export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
     if (!isManaged) return noCluster(peers);
     return new Operations(async (operation, values) => {
         const { timeout = operation === "recover" ? Infinity : TIMEOUT_MS } = values;
-        const deadline = performance.now() + timeout;
+        const since = performance.now();
+        let deadline = since + timeout;
         if (host.isClosed) throw errorOf(STATUS.ECLOSED, "the service is closed");
         await host.awaitStart(timeout);
         const result = await operate(operation, { ...values, dataDir });
+        // The start takes longer the more data was copied. It never ends if a migration fails.
+        if (deadline === Infinity)
+            deadline = since + TIMEOUT_MS + START_FACTOR * (performance.now() - since);
         if (operation === "join") await awaitServing(host, dataDir, deadline, "has joined");
         if (operation === "recover")
             await awaitServing(host, dataDir, deadline, `has recovered (${result.text})`);

@@ -117,7 +117,8 @@ export class Election {
         const remedy =
             owner === replica
                 ? SEVERAL
-                : "Give each replica its own `dataDir`, or stop the other program";
+                : "Give each replica its own `dataDir`, or stop the other program. All workers " +
+                  "of one replica need the same `name`";
         throw errorOf(
             STATUS.ECONFIG,
             `${this.#directory} is in use for ${titleOf(owner)} of ${opened.join(", ")}, so ` +

@@ -10,10 +10,15 @@ from . import _native as lib
 from .results import Error, Receipt, cause_text
 
 SEE_STATUS = "health() reports the cause"
-KEY_ADVICE = "Check that this process uses the right key file, and the replicas' peers file"
+KEY_ADVICE = (
+    "Check that this process uses the right key file, and the replicas' peers file. In a managed "
+    "cluster, the client may have been revoked, and then needs a new grant"
+)
 ADVICE = {
     **{cause_text(cause): KEY_ADVICE for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT)},
-    cause_text(lib.CAUSE_NO_RIGHT): 'Use a key whose "may" in the peers file allows this call',
+    cause_text(
+        lib.CAUSE_NO_RIGHT
+    ): 'Use a key whose "may" in the peers file, or whose grant, allows this call',
     cause_text(lib.CAUSE_LEGACY): (
         "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out"
     ),

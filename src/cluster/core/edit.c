@@ -179,10 +179,11 @@ static enum zn_edit_verdict check_new_name(const struct judging *j)
     if (machine >= 0 && zn_machine_is_leaving(&j->document->machines[machine]))
         return WAIT(j, "the name %s is taken by a machine that is still being removed", name);
     if (machine >= 0)
-        return REFUSE(j, ECONFIG,
-                      "the name %s is taken by a machine of the cluster. Choose another name, or "
-                      "remove that machine first",
-                      name);
+        return REFUSE(
+            j, ECONFIG,
+            "the name %s is taken by a machine of the cluster. Choose another name with the "
+            "option `name`. To replace that machine, remove it first",
+            name);
     if (zn_document_find_client(j->document, name) >= 0)
         return REFUSE(j, ECONFIG,
                       "the name %s is taken by a client of the cluster. Choose another name, or "

@@ -52,10 +52,20 @@ static void emit_event(zmqnet_node *node, const struct zn_notification *n)
         node->module->event(node->module->arg, &event);
 }
 
+/* A joiner takes up its new key and its port only after the cluster has listed them. */
+static bool is_part_of_join(const zmqnet_node *node, const struct zn_notification *n)
+{
+    if (n->id == ZN_NOTIFICATION_BAD_INPUT)
+        return node->is_suspended && n->counter == ZN_COUNT_wrong_key;
+    int peer = n->id == ZN_NOTIFICATION_PEER_DOWN ? zmqnet_peers_find(node->file, n->name) : -1;
+    return peer >= 0 && node->file->replicas[peer].is_joining;
+}
+
 void zn_node_notify(zmqnet_node *node, const struct zn_notification *n)
 {
     const char *id = notifications[n->id].id;
-    enum zmqnet_level level = n->expected ? ZMQNET_LEVEL_INFO : notifications[n->id].level;
+    bool is_expected = n->expected || is_part_of_join(node, n);
+    enum zmqnet_level level = is_expected ? ZMQNET_LEVEL_INFO : notifications[n->id].level;
     const char *address = n->address ? n->address : "";
     const char *at = n->address ? " address=" : "";
     char failed[40] = "";

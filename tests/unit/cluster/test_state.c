@@ -202,10 +202,15 @@ STATE_TEST(a_cluster_is_new_until_it_has_known_another_key)
 STATE_TEST(a_damaged_or_missing_file_is_restored_from_the_copy)
 {
     store();
+    assert_false(zn_state_needs_repair(dir));
     damage(original);
     assert_loads();
+    assert_true(zn_state_needs_repair(dir));
     assert_int_equal(unlink(original), 0);
     assert_loads();
+    assert_true(zn_state_needs_repair(dir));
+    store();
+    assert_false(zn_state_needs_repair(dir));
     assert_int_equal(unlink(copy), 0);
     assert_loads();
 }
@@ -215,6 +220,7 @@ STATE_TEST(a_damaged_copy_does_no_harm)
     store();
     damage(copy);
     assert_loads();
+    assert_true(zn_state_needs_repair(dir));
 }
 
 /* A machine without a state would create a new cluster. */

@@ -8,10 +8,11 @@ import typing
 
 from .. import _native as lib
 from ..cluster import TIMEOUT_MAX_S, Cluster, Recovery
-from ..results import Error, Path, Unknown, to_ms
+from ..results import Error, NeverSent, Path, Unknown, to_ms
 from .host import Host
 
 WAIT_SECONDS_MIN = 0.1
+START_FACTOR = 20
 
 
 class ServiceCluster(Cluster):
@@ -45,7 +46,11 @@ class ServiceCluster(Cluster):
     def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
         since = time.monotonic()
         recovery = super().recover(backup, timeout=timeout)
-        self._await_service(f"this machine has recovered ({recovery.text})", since, timeout)
+        # The start takes longer the more data was copied. It never ends if a migration fails.
+        limit = lib.CLUSTER_TIMEOUT_MS / 1000 + START_FACTOR * (time.monotonic() - since)
+        self._await_service(
+            f"this machine has recovered ({recovery.text})", since, timeout or limit
+        )
         return recovery
 
     def _run(
@@ -55,13 +60,10 @@ class ServiceCluster(Cluster):
         self._host.await_start(timeout)
         return super()._run(function, timeout, *arguments)
 
-    def _await_service(self, done: str, since: float, timeout: float | None) -> None:
+    def _await_service(self, done: str, since: float, timeout: float) -> None:
         """`done` says what has succeeded, so that nobody takes an error for its failure."""
-        while True:
-            left = timeout and max(since + timeout - time.monotonic(), WAIT_SECONDS_MIN)
-            try:
-                return self.wait(timeout=left)
-            except Unknown as error:
-                if timeout or self._host.is_closed:
-                    error.args = (f"{done}, but it does not serve yet: {error}",)
-                    raise
+        left = max(since + timeout - time.monotonic(), WAIT_SECONDS_MIN)
+        try:
+            self.wait(timeout=min(left, TIMEOUT_MAX_S))
+        except (Unknown, NeverSent) as error:
+            raise Unknown(f"{done}, but it does not serve yet: {error}", lib.EUNKNOWN) from None

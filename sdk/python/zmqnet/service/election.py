@@ -144,7 +144,10 @@ class Election:
             if claim and (
                 claim["replica"] != replica or set(services).isdisjoint(claim["services"])
             ):
-                remedy = "Give each replica its own `data_dir`, or stop the other program"
+                remedy = (
+                    "Give each replica its own `data_dir`, or stop the other program. All workers of "
+                    "one replica need the same `name`"
+                )
                 remedy = SEVERAL if claim["replica"] == replica else remedy
                 raise Error(
                     f"{self.directory} is in use for {title_of(claim)}, so it cannot serve "
