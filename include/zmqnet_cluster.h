@@ -158,7 +158,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_invite(const char *dir, const char 
  *                   than the machines at its addresses
  * ZMQNET_ECONFIG    the name is taken, or this program does not have the cluster's services at
  *                   their present versions. The token remains valid
- * ZMQNET_EHASDATA   the application has written data here, and `set_aside` is false
+ * ZMQNET_EHASDATA   the application has written data here, or has a log that is not open, and
+ *                   `set_aside` is false
  * ZMQNET_ESTATE     this machine belongs to a larger cluster, which it must leave first
  * ZMQNET_ENEVERSENT no machine of the cluster was reached */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_join(const char *dir, const char *token,
@@ -243,7 +244,8 @@ struct zmqnet_recovery {
  * recovery   on success, receives the report. May be NULL.
  * Errors:
  * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader
- * ZMQNET_ECONFIG  a log has no source, or this release cannot run on the data of a source
+ * ZMQNET_ECONFIG  a log is not open or has no source, or this release has neither the version of a
+ *                 source nor the migrations from that version
  * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data
  * ZMQNET_EUNKNOWN check the machine before you repeat the call, because a second recovery from a
  *                 backup would undo the writes since the first one */

@@ -136,34 +136,29 @@ void zn_machine_dissolve(const char *dir)
     zn_fs_close(&fd);
 }
 
-struct closed_search {
-    const char *const *open;
-    size_t open_n;
-    char *name;
-    bool is_found;
-};
-
-static void note_if_closed(const char *entry, void *arg)
+static void add_if_log(const char *entry, void *arg)
 {
-    struct closed_search *search = arg;
+    struct zn_log_names *names = arg;
     struct zn_datafile file;
-    if (!zn_datafile_parse(entry, ZN_IN_DATADIR, &file) || file.kind != ZN_DATAFILE_SUBDIRECTORY)
-        return;
-    for (size_t i = 0; i < search->open_n; i++)
-        if (strcmp(search->open[i], zn_datafile_log(&file)) == 0)
-            return;
-    snprintf(search->name, ZN_NAME_MAX + 1, "%s", zn_datafile_log(&file));
-    search->is_found = true;
+    if (zn_datafile_parse(entry, ZN_IN_DATADIR, &file) && file.kind == ZN_DATAFILE_SUBDIRECTORY &&
+        names->n < ZN_RAFT_LOGS_MAX)
+        snprintf(names->at[names->n++], sizeof *names->at, "%s", zn_datafile_log(&file));
 }
 
-int zn_machine_find_closed_log(const char *log_dir, const char *const *open, size_t open_n,
-                               char name[ZN_NAME_MAX + 1], struct zmqnet_diag *diag)
+int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag)
 {
-    struct closed_search search = {open, open_n, name, false};
     int fd = zn_fs_open(AT_FDCWD, log_dir, O_RDONLY | O_DIRECTORY);
-    int error = fd < 0 || zn_fs_list(fd, note_if_closed, &search) != 0 ? errno : 0;
+    names->n = 0;
+    int error = fd < 0 || zn_fs_list(fd, add_if_log, names) != 0 ? errno : 0;
     zn_fs_close(&fd);
-    if (error != 0 && error != ENOENT)
-        return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, log_dir, ": %s", strerror(error));
-    return search.is_found;
+    if (error == 0 || error == ENOENT)
+        return 0;
+    return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, log_dir, ": %s", strerror(error));
+}
+
+void zn_log_names_erase(struct zn_log_names *names, const char *name)
+{
+    for (size_t i = 0; i < names->n; i++)
+        if (strcmp(names->at[i], name) == 0)
+            memmove(names->at[i], names->at[--names->n], sizeof *names->at);
 }

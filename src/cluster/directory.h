@@ -49,10 +49,15 @@ enum zn_logs_found {
 /* Returns 0, or the code of `diag`. Changes nothing. */
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
 
-/* Looks for a log in `log_dir` whose name is not among `open`. Returns 1 and sets `name` if there
- * is such a log. Otherwise returns 0, or the code of `diag`. */
-int zn_machine_find_closed_log(const char *log_dir, const char *const *open, size_t open_n,
-                               char name[ZN_NAME_MAX + 1], struct zmqnet_diag *diag);
+struct zn_log_names {
+    size_t n;
+    char at[ZN_RAFT_LOGS_MAX][ZN_NAME_MAX + 1];
+};
+
+/* Lists the logs that have a subdirectory in `log_dir`. Returns 0, or the code of `diag`. */
+int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag);
+/* Does nothing if the name is missing. Changes the order. */
+void zn_log_names_erase(struct zn_log_names *names, const char *name);
 
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
  * has other machines or clients, or must still tell other machines of its recovery. */

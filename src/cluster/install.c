@@ -132,7 +132,8 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
     }
     if (cluster->sibling[0]) {
         snprintf(text, size,
-                 "%s has also recovered, and serves other data. Choose the side to keep. Shrink "
+                 "%s continues without this machine, and serves other data. Choose the side to "
+                 "keep. Shrink "
                  "the other side to one machine. Then let all of its machines join the side that "
                  "you keep, and set their data aside",
                  cluster->sibling);

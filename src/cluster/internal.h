@@ -94,7 +94,8 @@ struct zn_cluster {
     char dir[PATH_MAX];
     int dir_fd; /* holds the lock */
     struct zn_path log_dir, recovery_dir;
-    bool has_stand_in_logs; /* `log_dir` is ZN_STAND_IN_DIR */
+    struct zn_log_names stored_logs; /* the logs in `log_dir` before the program has opened any */
+    bool has_stand_in_logs;          /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
     bool is_reachable;                    /* it listens on the network */
@@ -120,7 +121,7 @@ struct zn_cluster {
     int store_error;                  /* the errno of the last attempt to store it */
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
-    char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that has recovered too; or "" */
+    char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
 };
 
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat

@@ -131,19 +131,17 @@ static void compare_indexes(struct zn_cluster *cluster, void *arg)
 /* The join would also set aside a log that the program has not opened. */
 static int check_closed_logs(const struct joining *j, const struct inventory *inventory)
 {
-    const char *open[ZN_RAFT_LOGS_MAX];
-    char name[ZN_NAME_MAX + 1];
+    struct zn_log_names closed;
+    int rc = zn_machine_list_logs(j->cluster->log_dir.text, &closed, j->diag);
     for (size_t i = 0; i < inventory->n; i++)
-        open[i] = inventory->logs[i].raft->actor->options->name;
-    int rc =
-        zn_machine_find_closed_log(j->cluster->log_dir.text, open, inventory->n, name, j->diag);
-    if (rc <= 0)
+        zn_log_names_erase(&closed, inventory->logs[i].raft->actor->options->name);
+    if (rc != 0 || closed.n == 0)
         return rc;
     return zn_error_set(j->diag, ZMQNET_EHASDATA,
                         "this machine may have data in %s, which the program has not opened. To "
                         "join anyway, and to keep that data in another directory, set the option "
                         "`set_aside`",
-                        name[0] ? name : "the unnamed log");
+                        closed.at[0][0] ? closed.at[0] : "the unnamed log");
 }
 
 /* Returns 0, or the code of `diag`. */
@@ -298,6 +296,12 @@ static enum zn_edit_verdict ask_once(const struct joining *j, json_t **granted,
     enum zn_edit_verdict verdict = ZN_VERDICT_CHANGED;
     for (size_t i = 0; i < n; i++) {
         json_t *answer = zn_cluster_take_answer(&all[i]);
+        /* After a recovery, a machine answers an unknown key with a notice. */
+        if (zn_json_is_set(answer, "is_notice")) {
+            all[i].error = EKEYREJECTED;
+            json_decref(answer);
+            continue;
+        }
         *was_sent |= all[i].was_sent;
         if (answer && verdict != ZN_VERDICT_DONE)
             verdict = zn_answer_read(answer, j->diag);

@@ -31,6 +31,22 @@ struct opening {
 
 /* ---- the functions of struct zn_manager ---- */
 
+/* The option `restore` was meant for the data that a join or a recovery has since set aside. A
+ * restored log would compete with the cluster's log. */
+static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
+{
+    static const uint8_t never[ZN_KEY_BYTES];
+    struct zn_machine_state *state = &cluster->state;
+    if (state->standing == ZN_UNJOINED || zn_state_self(state)->phase == ZN_MACHINE_JOINING)
+        return true;
+    bool was_replaced = memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0 ||
+                        state->document.lineage.epochs_n > 1;
+    for (size_t i = 0; was_replaced && i < cluster->stored_logs.n; i++)
+        if (strcmp(cluster->stored_logs.at[i], log) == 0)
+            return true;
+    return false;
+}
+
 static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zmqnet_diag *diag)
 {
     struct zn_cluster *cluster = arg;
@@ -49,10 +65,7 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     /* The thread, which may change the state, starts with the node. */
     if (zn_node_runs(cluster->node))
         return 0;
-    /* A joiner receives its logs from the cluster. The option was meant for the data that the join
-     * has set aside, and a restored log would compete with the cluster's log. */
-    if (cluster->state.standing == ZN_JOINED &&
-        zn_state_self(&cluster->state)->phase == ZN_MACHINE_JOINING)
+    if (has_outlived_restore(cluster, name))
         options->restore = NULL;
     if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
@@ -471,6 +484,8 @@ static int attach(struct opening *o)
         zn_host_port_parse(cluster->advertised, own.port, &advertised))
         zn_host_port_write(&advertised, cluster->advertised);
     int rc = finish_moves(o);
+    if (rc == 0)
+        rc = zn_machine_list_logs(cluster->log_dir.text, &cluster->stored_logs, o->diag);
     /* A full disk must not keep a machine from starting just because its port has changed. */
     if (rc == 0 && zn_cluster_install(cluster, o->diag) != 0 && !o->has_file)
         rc = o->diag->code;

@@ -295,27 +295,25 @@ static int use_survivors(struct recovering *r, size_t log)
 static int check_all_are_open(const struct recovering *r)
 {
     const struct zn_cluster_view *view = &r->cluster->view;
-    const char *open[ZN_RAFT_LOGS_MAX];
-    char name[ZN_NAME_MAX + 1];
-    for (size_t i = 0; i < r->logs_n; i++)
-        open[i] = name_of(r->logs[i]);
-    int rc = zn_machine_find_closed_log(r->cluster->log_dir.text, open, r->logs_n, name, r->diag);
-    for (const struct zn_log_view *log = view->logs; rc == 0 && log < view->logs + view->logs_n;
-         log++) {
-        size_t i = 0;
-        while (i < r->logs_n && strcmp(open[i], log->name) != 0)
-            i++;
-        rc = i == r->logs_n && log->term != 0 && !zn_name_is_system_log(log->name);
-        stpcpy(name, log->name);
+    struct zn_log_names closed;
+    int rc = zn_machine_list_logs(r->cluster->log_dir.text, &closed, r->diag);
+    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++) {
+        if (zn_name_is_system_log(log->name) || (log->term == 0 && !log->dormant))
+            continue;
+        zn_log_names_erase(&closed, log->name);
+        if (closed.n < ZN_RAFT_LOGS_MAX)
+            stpcpy(closed.at[closed.n++], log->name);
     }
-    if (rc <= 0)
+    for (size_t i = 0; i < r->logs_n; i++)
+        zn_log_names_erase(&closed, name_of(r->logs[i]));
+    if (rc != 0 || closed.n == 0)
         return rc;
     return zn_error_set(r->diag, ZMQNET_ECONFIG,
                         "the cluster has data of %s, which this program has not opened, and which "
                         "the recovery would therefore lose. Nothing was changed. Recover from a "
                         "program that opens all services. If that service is no longer needed, "
                         "remove it with `zmqnet remove`",
-                        name[0] ? name : "the unnamed log");
+                        closed.at[0][0] ? closed.at[0] : "the unnamed log");
 }
 
 /* A new log needs the consent of every member. So a log that this member has never started has no
@@ -326,7 +324,7 @@ static bool is_new(const struct recovering *r, size_t log)
     const struct zn_document *document = &cluster->state.document;
     const struct zn_log_view *view = zn_view_find(&cluster->view, name_of(r->logs[log]));
     uint64_t self = zn_machine_bit((size_t)zn_document_find(document, cluster->state.name));
-    return view && view->term == 0 &&
+    return view && view->term == 0 && !view->dormant &&
            (view->intact & zn_document_with_role(document, ZMQNET_ROLE_MEMBER) & self);
 }
 

@@ -75,7 +75,10 @@ json_t *zn_sync_reports(struct zn_cluster *cluster)
     zmqnet_raft *handles[ZN_RAFT_LOGS_MAX];
     size_t n = logs ? zn_logs_list(logs, handles) : 0;
     json_t *reports = json_array();
+    struct zn_log_names dormant = cluster->stored_logs;
     assert(n == status->logs_n);
+    for (size_t i = 0; i < n; i++)
+        zn_log_names_erase(&dormant, status->logs[i].name);
     for (size_t i = 0; i < n; i++)
         zn_json_append(&reports, zn_view_write_report(status->name, &status->logs[i],
                                                       handles[i]->actor->options->version));
@@ -84,6 +87,8 @@ json_t *zn_sync_reports(struct zn_cluster *cluster)
         zn_log_describe(cluster->system_log, &log, status->peers, status->peers_n);
         zn_json_append(&reports, zn_view_write_report(status->name, &log, 1));
     }
+    for (size_t i = 0; i < dormant.n; i++)
+        zn_json_append(&reports, zn_view_write_dormant(dormant.at[i]));
     return reports;
 }
 
@@ -447,13 +452,13 @@ void zn_sync_probe_dropped(struct zn_cluster *cluster)
     round_run(&round);
     for (size_t i = 0; i < round.n; i++) {
         is_conclusive &= round.exchanges[i].error != ECANCELED;
-        if (news_of(cluster, round.targets[i].answer) == ZN_NEWS_SIBLING)
+        if (news_of(cluster, round.targets[i].answer) == ZN_NEWS_SPLIT)
             stpcpy(sibling, round.targets[i].name);
     }
     round_close(&round);
     if (sibling[0] && !cluster->sibling[0])
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.split",
-                       "%s has also recovered, and serves other data than this machine", sibling);
+                       "%s continues without this machine, and serves other data", sibling);
     if (sibling[0] || is_conclusive)
         stpcpy(cluster->sibling, sibling);
 }

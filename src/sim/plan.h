@@ -273,7 +273,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* The target gets a new address. With amount=1, all machines do. With amount=2, all */        \
     /* machines exchange their addresses. */                                                       \
     X(READDRESS, "readdress", OPERATOR, 2)                                                         \
-    X(RECOVER, "recover", OPERATOR, 3) /* `amount` is an enum sim_recovery */
+    X(RECOVER, "recover", OPERATOR, 4) /* `amount` is an enum sim_recovery */
 
 enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,

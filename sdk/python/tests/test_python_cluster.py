@@ -227,3 +227,106 @@ def test_serve_joins_with_a_token(mesh):
     assert charlie.wait(60) == 1 and re.search("^zmqnet: .*token", charlie.err.text(), re.M)
     bravo.signal(signal.SIGTERM)
     assert bravo.wait(30) == 0 and token not in bravo.err.text() + charlie.err.text()
+
+
+# ---- programs whose services differ from those in the directory ----
+
+
+def test_a_service_that_is_not_open_is_neither_set_aside_nor_lost(mesh):
+    program = """
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert rota.call(Rota.next) == 1
+with zmqnet.open(Shop, **place("bravo")) as other, zmqnet.open(Shop, **place("alpha")) as shop:
+    with raises(zmqnet.HasData, match="Rota, which the program has not opened"):
+        shop.cluster.join(other.cluster.invite())
+    other.client.backup("shop.backup")
+    with raises(zmqnet.Error, match="Rota, which this program has not opened"):
+        shop.cluster.recover("shop.backup")
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert rota.call(Rota.next) == 2
+"""
+    passes(mesh, program)
+
+
+def test_a_service_that_was_added_after_the_loss_starts_empty(mesh):
+    program = """
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    with zmqnet.open(Shop, join=shop.cluster.invite(), **place("bravo")) as other:
+        other.cluster.wait()
+        assert shop.call(Shop.sell) == 1
+with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
+    assert "ever had data of Rota" in shop.cluster.recover().text
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (2, 1)
+"""
+    passes(mesh, program)
+
+
+def test_a_backup_of_one_service_says_that_later_writes_of_the_others_are_lost(mesh):
+    program = """
+shop, rota = zmqnet.open_all(Shop, Rota, **place("alpha"))
+others = [
+    zmqnet.open_all(Shop, Rota, join=shop.cluster.invite(), **place(name))
+    for name in ("bravo", "charlie")
+]
+for other, _ in others:
+    other.cluster.wait()
+assert (shop.call(Shop.sell), rota.call(Rota.next)) == (1, 1)
+shop.client.backup("shop.backup", log="Shop")
+report = shop.cluster.recover("shop.backup")
+assert report.may_have_lost_writes and "still serving it" in report.text, report
+"""
+    passes(mesh, program)
+
+
+def test_a_peers_file_that_lacks_the_machine_does_not_take_it_over(mesh):
+    program = """
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    assert shop.call(Shop.sell) == 1
+with open("peers.json", "w") as file:
+    file.write('{"replicas": [{"name": "other", "address": "127.0.0.1:1"}]}')
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    assert shop.call(Shop.sell) == 2 and shop.cluster.invite()
+"""
+    passes(mesh, program)
+
+
+def test_a_machine_without_a_log_and_without_an_address_can_be_operated(mesh):
+    program = """
+with Replica(Cluster("alpha"), "alpha", create=True) as replica:
+    replica.cluster.wait()
+    with raises(zmqnet.Error, match="does not listen on the network"):
+        replica.cluster.invite()
+"""
+    passes(mesh, program)
+
+
+def test_the_last_machine_with_the_data_of_a_closed_service_cannot_be_removed(mesh):
+    program = """
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert rota.call(Rota.next) == 1
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    with zmqnet.open(Shop, join=shop.cluster.invite(), **place("bravo")) as other:
+        other.cluster.wait()
+        with raises(zmqnet.Error, match="alpha is the last running machine with data of Rota"):
+            other.cluster.remove("alpha")
+        shop.cluster.remove("bravo")
+"""
+    passes(mesh, program)
+
+
+def test_the_option_restore_may_stay_after_a_join_and_a_recovery(mesh):
+    program = """
+with zmqnet.open(Shop, **place("charlie")) as shop:
+    shop.client.backup("old.backup")
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    assert shop.call(Shop.sell) == 1
+    with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
+        other.cluster.join(shop.cluster.invite(), set_aside=True)
+    with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
+        assert other.call(Shop.sell) == 2
+with zmqnet.open(Shop, restore="old.backup", wait=False, **place("bravo")) as other:
+    other.cluster.recover()
+with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
+    assert other.call(Shop.sell) == 3
+"""
+    passes(mesh, program)

@@ -365,14 +365,16 @@ void zn_document_set_addresses(struct zn_document *document, const json_t *addre
 
 static void put_guests(json_t **managed, const struct zn_document *document)
 {
-    json_t *invited = json_array(), *retired = json_array();
+    json_t *invited = json_array(), *retired = json_array(), *revoked = json_array();
     for (size_t i = 0; i < document->invitations_n; i++)
         zn_json_append(&invited, zn_json_key(document->invitations[i].key));
     for (size_t i = 0; i < document->retired_n; i++)
-        if (!document->retired[i].is_of_client)
-            zn_json_append(&retired, zn_json_key(document->retired[i].key));
+        zn_json_append(document->retired[i].is_of_client ? &revoked : &retired,
+                       zn_json_key(document->retired[i].key));
     zn_json_put(managed, "invited", invited);
     zn_json_put(managed, "retired", retired);
+    zn_json_put(managed, "revoked", revoked);
+    zn_json_put(managed, "retires_strangers", json_boolean(document->lineage.epochs_n > 1));
 }
 
 json_t *zn_document_to_peers(const struct zn_document *document, struct zn_audience audience,

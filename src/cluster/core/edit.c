@@ -291,7 +291,8 @@ static const json_t *find_report(const json_t *reports, const char *log)
 {
     for (size_t i = 0; i < json_array_size(reports); i++) {
         const char *name = json_string_value(json_object_get(json_array_get(reports, i), "name"));
-        if (name && strcmp(name, log) == 0)
+        if (name && strcmp(name, log) == 0 &&
+            !zn_json_is_set(json_array_get(reports, i), "is_dormant"))
             return json_array_get(reports, i);
     }
     return NULL;
@@ -344,10 +345,10 @@ static enum zn_edit_verdict check_services(const struct judging *j, enum zmqnet_
     for (size_t i = 0; i < json_array_size(j->edit->logs); i++) {
         char name[ZN_NAME_MAX + 1];
         if (!zn_json_get_name(json_array_get(j->edit->logs, i), "name", name) ||
-            zn_name_is_system_log(name))
+            zn_name_is_system_log(name) || !find_report(j->edit->logs, name))
             continue;
         const struct zn_log_view *log = zn_view_find(view, name);
-        if (!log)
+        if (!log || (log->dormant && !log->running))
             return REFUSE(j, ECONFIG,
                           "this machine runs %s, but the cluster does not. " SAME_RELEASE,
                           name[0] ? name : "an unnamed log");
@@ -413,6 +414,21 @@ static enum zn_edit_verdict check_executors(const struct judging *j, uint64_t le
     return ZN_VERDICT_CHANGED;
 }
 
+/* Rule 11. */
+static enum zn_edit_verdict check_dormant_logs(const struct judging *j, uint64_t leaving,
+                                               uint64_t members)
+{
+    const struct zn_cluster_view *view = j->view;
+    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++)
+        if ((log->dormant & leaving) && !(log->dormant & members) && !(log->members & members))
+            return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
+                          "%s is the last running machine with data of %s, which its program has "
+                          "not opened. Open that service on all machines first. If it is no longer "
+                          "needed, remove it there with `zmqnet remove`",
+                          j->edit->name, log->name[0] ? log->name : "the unnamed log");
+    return ZN_VERDICT_CHANGED;
+}
+
 static enum zn_edit_verdict remove_machine(const struct judging *j)
 {
     struct zn_document *document = j->document;
@@ -452,6 +468,7 @@ static enum zn_edit_verdict remove_machine(const struct judging *j)
     if (edit->is_stolen)
         return ZN_VERDICT_CHANGED;
     CHECK(check_executors(j, bit, members));
+    CHECK(check_dormant_logs(j, bit, members));
     return check_versions(j, bit);
 }
 

@@ -55,6 +55,14 @@ void zn_view_shorten_reports(json_t *reports)
         json_object_del(json_array_get(reports, i), "members");
 }
 
+json_t *zn_view_write_dormant(const char *log)
+{
+    json_t *report = json_object();
+    zn_json_put(&report, "name", json_string(log));
+    zn_json_put(&report, "is_dormant", json_true());
+    return report;
+}
+
 /* ---- the view ---- */
 
 const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const char *log)
@@ -83,6 +91,11 @@ static void add_report(struct zn_log_view *log, const struct zn_document *docume
 {
     uint64_t term;
     bool leads = zn_json_is_set(report, "leads");
+    if (zn_json_is_set(report, "is_dormant")) {
+        log->dormant |= zn_machine_bit(machine);
+        return;
+    }
+    log->running |= zn_machine_bit(machine);
     if (zn_json_is_set(report, "is_caught_up"))
         log->caught_up |= zn_machine_bit(machine);
     if (zn_json_is_set(report, "executes"))
@@ -178,7 +191,8 @@ enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_line
     switch (kinship) {
     case ZN_KIN_NEWER: return ZN_NEWS_REMOVED;
     case ZN_KIN_DESCENDANT: return ZN_NEWS_SUPERSEDED;
-    case ZN_KIN_SIBLING: return ZN_NEWS_SIBLING;
+    case ZN_KIN_ANCESTOR: /* it had removed us before we recovered, so it will never dial us */
+    case ZN_KIN_SIBLING: return ZN_NEWS_SPLIT;
     default: return ZN_NEWS_NONE;
     }
 }

@@ -13,6 +13,8 @@ struct zn_log_view {
     char name[ZN_NAME_MAX + 1];
     uint64_t caught_up; /* the machines that have all that they know to be committed */
     uint64_t executing; /* the machines whose release can execute the service */
+    uint64_t running;   /* the machines whose program has opened the log */
+    uint64_t dormant;   /* the machines that have its files, but whose program has not opened it */
     uint64_t intact;    /* the machines that do not know of having lost entries */
 
     /* The remaining members are from the leader, or else from the machine with the latest term. */
@@ -40,6 +42,9 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
 /* Drops the lists of members from an array of reports. A join does not need them, and they could
  * make its request too long. */
 void zn_view_shorten_reports(json_t *reports);
+
+/* The same for a log that is on the disk, but is not open. */
+json_t *zn_view_write_dormant(const char *log);
 
 /* Adds what a machine has answered: its lineage, and the array of its reports. */
 void zn_view_add(struct zn_cluster_view *view, const struct zn_document *document, size_t machine,
@@ -70,7 +75,7 @@ enum zn_news {
     ZN_NEWS_DOCUMENT,   /* the other machine has a later version */
     ZN_NEWS_REMOVED,    /* this and the next fence the machine */
     ZN_NEWS_SUPERSEDED, /* the cluster has recovered without it */
-    ZN_NEWS_SIBLING,    /* the other machine has recovered too, and serves other data */
+    ZN_NEWS_SPLIT,      /* the other machine serves other data, and neither side fences the other */
 };
 
 /* `is_notice` means that the other machine has retired our key. The caller must have dialled the

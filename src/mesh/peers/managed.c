@@ -57,13 +57,16 @@ bool zn_lineage_from_json(const json_t *object, struct zn_lineage *lineage)
 
 /* ---- the member of a peers file ---- */
 
-static bool read_guests(const json_t *keys, bool are_retired, struct zn_managed *managed)
+static bool read_guests(const json_t *keys, enum zn_guest_kind kind, struct zn_managed *managed)
 {
-    if (json_array_size(keys) > (are_retired ? ZN_RETIRED_KEYS_MAX : ZN_INVITATIONS_MAX))
+    /* The invitations are read last, and the other two kinds share one limit. */
+    size_t max =
+        kind == ZN_GUEST_INVITED ? ZN_INVITATIONS_MAX : ZN_RETIRED_KEYS_MAX - managed->guests_n;
+    if (json_array_size(keys) > max)
         return false;
     for (size_t i = 0; i < json_array_size(keys); i++) {
         struct zn_guest *guest = &managed->guests[managed->guests_n++];
-        guest->is_retired = are_retired;
+        guest->kind = kind;
         if (!zn_json_read_key(json_array_get(keys, i), guest->key))
             return false;
     }
@@ -75,6 +78,7 @@ bool zn_managed_read(const json_t *object, zmqnet_peers *peers)
     struct zn_managed *managed = &peers->managed;
     const json_t *joining = json_object_get(object, "joining");
     managed->is_on = true;
+    managed->retires_strangers = zn_json_is_set(object, "retires_strangers");
     /* The permissions of a managed file are checked when its secret key is read, and that happens
      * only if keys are required. */
     if (peers->security == ZMQNET_SECURITY_MOVING)
@@ -89,6 +93,7 @@ bool zn_managed_read(const json_t *object, zmqnet_peers *peers)
         !zn_json_get_name(object, "machine", managed->machine))
         return false;
     return zn_lineage_from_json(object, &managed->lineage) &&
-           read_guests(json_object_get(object, "retired"), true, managed) &&
-           read_guests(json_object_get(object, "invited"), false, managed);
+           read_guests(json_object_get(object, "retired"), ZN_GUEST_RETIRED, managed) &&
+           read_guests(json_object_get(object, "revoked"), ZN_GUEST_REVOKED, managed) &&
+           read_guests(json_object_get(object, "invited"), ZN_GUEST_INVITED, managed);
 }

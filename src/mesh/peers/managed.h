@@ -49,10 +49,14 @@ struct json_t;
 struct json_t *zn_lineage_to_json(const struct zn_lineage *lineage);
 bool zn_lineage_from_json(const struct json_t *object, struct zn_lineage *lineage);
 
-/* A key that may connect, but that reaches only the cluster module. */
+/* A key that belongs to no machine and no client. It reaches at most the cluster module. */
 struct zn_guest {
     uint8_t key[ZN_KEY_BYTES];
-    bool is_retired; /* otherwise it is the key of an invitation */
+    enum zn_guest_kind {
+        ZN_GUEST_INVITED,
+        ZN_GUEST_RETIRED, /* the key of a machine */
+        ZN_GUEST_REVOKED, /* the key of a client, which is refused */
+    } kind;
 };
 
 struct zn_managed {
@@ -60,6 +64,9 @@ struct zn_managed {
     struct zn_lineage lineage;
     size_t guests_n;
     struct zn_guest guests[ZN_INVITATIONS_MAX + ZN_RETIRED_KEYS_MAX];
+    /* A key that the file does not name counts as retired. A recovery may have dropped machines
+     * whose latest keys the survivor has never seen, and those machines need a notice too. */
+    bool retires_strangers;
     /* The absolute path of the file, which also contains a secret key. "": it is not a file. */
     char path[PATH_MAX];
     char machine[ZN_NAME_MAX + 1]; /* the machine that owns the file, or "" for a client's file */

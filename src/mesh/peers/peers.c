@@ -277,15 +277,17 @@ static int find_key(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES])
 static bool find_guest(const struct zn_managed *managed, const uint8_t key[ZN_KEY_BYTES],
                        struct zn_principal *owner)
 {
-    for (const struct zn_guest *g = managed->guests; g < managed->guests + managed->guests_n; g++) {
-        if (memcmp(g->key, key, ZN_KEY_BYTES) != 0)
-            continue;
-        *owner = (struct zn_principal){.proof = g->is_retired ? ZN_PROOF_RETIRED : ZN_PROOF_INVITED,
-                                       .key = zn_le64_get(key),
-                                       .owner = zn_le64_get(key) & ~ZN_OWNER_LOCAL};
-        return true;
-    }
-    return false;
+    enum zn_guest_kind kind = managed->retires_strangers ? ZN_GUEST_RETIRED : ZN_GUEST_REVOKED;
+    for (const struct zn_guest *g = managed->guests; g < managed->guests + managed->guests_n; g++)
+        if (memcmp(g->key, key, ZN_KEY_BYTES) == 0)
+            kind = g->kind;
+    if (kind == ZN_GUEST_REVOKED)
+        return false;
+    bool is_retired = kind == ZN_GUEST_RETIRED;
+    *owner = (struct zn_principal){.proof = is_retired ? ZN_PROOF_RETIRED : ZN_PROOF_INVITED,
+                                   .key = zn_le64_get(key),
+                                   .owner = zn_le64_get(key) & ~ZN_OWNER_LOCAL};
+    return true;
 }
 
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],

@@ -30,7 +30,8 @@ enum sim_recovery {
     SIM_RECOVERY_AFTER_DEATHS,
     SIM_RECOVERY_IN_PARTITION, /* the other machines keep running, and may keep serving */
     SIM_RECOVERY_FROM_BACKUP,
-    SIM_RECOVERY_OF_SIBLINGS, /* two machines recover at once */
+    SIM_RECOVERY_OF_SIBLINGS,   /* two machines recover at once */
+    SIM_RECOVERY_AFTER_ABSENCE, /* the survivor was down while the others rotated their keys */
 };
 
 /* ---- joins.c ---- */

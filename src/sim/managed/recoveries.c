@@ -34,6 +34,19 @@ static void lose_majority(const struct sim_host *survivor)
     }
 }
 
+/* The survivor then knows none of the keys with which the other machines return. */
+static void change_keys_without(struct sim_host *survivor)
+{
+    sim_service_kill(survivor);
+    SIM_EACH_REPLICA (host)
+        if (host != survivor && host->listing.listed)
+            sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_ROTATE}, host);
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed)
+            sim_service_kill(host);
+    sim_service_start(survivor);
+}
+
 /* Cuts the host off from the other machines until the given time. */
 static void isolate(const struct sim_host *host, uint64_t until_us)
 {
@@ -133,6 +146,8 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
     if (how == SIM_RECOVERY_FROM_BACKUP && !sim_fleet_has_log())
         how = SIM_RECOVERY_AFTER_DEATHS;
     sim_managed_grow_to(how == SIM_RECOVERY_FROM_BACKUP ? 1 : 2);
+    if (how == SIM_RECOVERY_AFTER_ABSENCE)
+        sim_managed_grow_to(3);
     if (host->listing.role != ZMQNET_ROLE_MEMBER)
         host = sim_fleet_any_member(NULL);
     struct recovery recovery = {.survivor = host, .has_two_voters = sim_fleet_count_voters() == 2};
@@ -144,7 +159,9 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
 
     if (how == SIM_RECOVERY_FROM_BACKUP)
         take_backup(&recovery);
-    if (how == SIM_RECOVERY_AFTER_DEATHS || (recovery.backup && sim_one_in(2)))
+    if (how == SIM_RECOVERY_AFTER_ABSENCE)
+        change_keys_without(host);
+    else if (how == SIM_RECOVERY_AFTER_DEATHS || (recovery.backup && sim_one_in(2)))
         lose_majority(host);
     else if (!recovery.backup)
         isolate(host, SIM_NEVER);

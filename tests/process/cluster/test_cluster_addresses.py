@@ -27,6 +27,19 @@ def test_meet_names_the_address_at_which_nobody_answers():
         cluster.append("one")
 
 
+@pytest.mark.needs("IPv6")
+def test_a_machine_on_ipv4_cannot_join_a_cluster_on_ipv6():
+    with Cluster(2) as cluster:
+        host = {"alpha": "[::1]", "bravo": "0.0.0.0"}
+        cluster.listen = lambda name: f"{host[name]}:{cluster.port[name]}"
+        cluster.create("alpha")
+        token = cluster.invite()
+        assert "listens only on IPv4" in cluster.refusal("bravo", "-n", "bravo", token=token)
+        host["bravo"] = "[::]"
+        cluster.begin("bravo", "-n", "bravo", token=token)
+        cluster.wait_members("alpha", "bravo")
+
+
 @pytest.mark.needs("network namespaces")
 def test_a_running_machine_whose_address_changes_rejoins():
     with NetnsCluster() as cluster:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Machines create a cluster, join it with a token, and leave it."""
 
+import shutil
 import socket
 
 import pytest
@@ -61,6 +62,42 @@ def test_a_restart_needs_no_option_and_ignores_the_token():
         cluster.append("two")
         cluster.wait_applied("two", *cluster.names)
         assert not any(map(cluster.set_aside, cluster.names))
+
+
+def test_a_copy_of_the_first_machine_does_not_ignore_its_token():
+    with Cluster(2) as cluster:
+        cluster.create("alpha")
+        assert cluster.end("alpha") == 0
+        shutil.copytree(cluster.dir / "alpha", cluster.dir / "bravo")
+        cluster.begin("alpha")
+        cluster.launch("bravo", "-n", "bravo", token=cluster.invite())
+        cluster.wait_members("alpha", "bravo")
+        assert cluster.public_key("alpha") != cluster.public_key("bravo")
+
+
+def test_a_join_logs_no_alarm_about_keys():
+    with Cluster() as cluster:
+        cluster.form(2)
+        cluster.create("charlie")
+        cluster.operate("join", cluster.invite(), at="charlie")
+        for proc in cluster.procs.values():
+            assert not proc.err.matching(" warn .*(key does not match|wrong_key)")
+
+
+def test_the_health_report_says_why_a_join_does_not_succeed():
+    with Cluster(2) as cluster:
+        cluster.create("alpha")
+        token = cluster.invite()
+        cluster.kill("alpha")
+        cluster.launch("bravo", "-n", "bravo", token=token)
+        wait_until(
+            lambda: cluster.at("bravo", "status", "--json").json.get("health"), 30, "it runs"
+        )
+        cluster.reports(
+            "changing", remedy=cluster.listen("alpha"), source=cluster.health_at("bravo")
+        )
+        cluster.begin("alpha")
+        cluster.wait_members("alpha", "bravo")
 
 
 def test_a_used_token_admits_no_second_machine():

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
 """A cluster continues with one machine, and fences the others."""
 
+import json
 import shutil
 
 import pytest
 
-from support import env
+from support import env, ports
 from support.cluster import Counters
 from support.wait import wait_until
 
@@ -74,6 +75,35 @@ def test_an_old_majority_that_returns_is_fenced_and_joins_again():
         assert cluster.count("charlie") == 3
 
 
+def test_the_data_of_a_fenced_machine_and_data_that_was_set_aside_can_be_saved():
+    """As in the guide."""
+
+    def save(directory):
+        done = cluster.at(directory, "backup", "--survivors", f"{directory}.backup")
+        assert done.code == 0, done
+        query = "--backup", f"{directory}.backup", "--json", "SELECT value FROM records"
+        return cluster.run_at("alpha", env.ZMQNET, "sql", *query).out
+
+    with Counters(2) as cluster:
+        cluster.form(2)
+        assert [cluster.count() for _ in range(7)][-1] == 7
+        cluster.kill("bravo")
+        recover(cluster)
+        assert cluster.count() == 8
+        cluster.launch("bravo")
+        wait_fenced(cluster, "bravo")
+        assert "7" in save("bravo")
+
+        [previous] = cluster.set_aside("alpha")
+        shutil.copytree(previous, cluster.dir / "old/log", ignore=sockets)
+        replica = {"name": "alpha", "address": f"127.0.0.1:{ports.take(1)[0]}"}
+        (cluster.dir / "old.json").write_text(json.dumps({"replicas": [replica]}))
+        variables = {"ZMQNET_DATA": "old", "ZMQNET_NAME": "alpha", "ZMQNET_PEERS": "old.json"}
+        cluster.spawn(env.BUILD / "service-counter", extra_env=variables)
+        wait_until(lambda: cluster.at("old", "status", "--json").json.get("health"), 30, "it runs")
+        assert "7" in save("old")
+
+
 def test_two_recoveries_report_each_other_and_fence_nobody():
     with Counters(2) as cluster:
         cluster.form(2)
@@ -83,7 +113,7 @@ def test_two_recoveries_report_each_other_and_fence_nobody():
         cluster.begin("bravo")
         recover(cluster, at="bravo")
         cluster.begin("alpha")
-        cluster.reports("split_cluster", remedy="bravo has also recovered", needs_person=True)
+        cluster.reports("split_cluster", remedy="bravo continues without", needs_person=True)
         assert [cluster.count(name) for name in cluster.names] == [1, 1]
 
         cluster.operate("join", cluster.invite(), "--set-aside", at="bravo")
@@ -92,6 +122,34 @@ def test_two_recoveries_report_each_other_and_fence_nobody():
             90,
             "the split has ended",
         )
+
+
+def test_machines_whose_keys_the_survivor_has_never_seen_are_fenced():
+    with Counters() as cluster:
+        cluster.form()
+        cluster.kill("charlie")
+        for name in "alpha", "bravo":
+            cluster.operate("rotate", at=name)
+        for name in "alpha", "bravo":
+            cluster.kill(name)
+        cluster.begin("charlie")
+        recover(cluster, at="charlie")
+        for name in "alpha", "bravo":
+            cluster.launch(name)
+            wait_fenced(cluster, name)
+
+
+def test_a_survivor_that_the_others_had_removed_reports_the_split():
+    with Counters() as cluster:
+        cluster.form()
+        cluster.kill("alpha")
+        cluster.operate("remove", "alpha", at="bravo")
+        for name in "bravo", "charlie":
+            cluster.kill(name)
+        cluster.begin("alpha")
+        recover(cluster)
+        cluster.begin("bravo")
+        cluster.reports("split_cluster", remedy="bravo continues without")
 
 
 def test_a_recovery_from_a_backup_keeps_the_clients_and_the_revocations():
@@ -114,6 +172,10 @@ def test_a_recovery_from_a_backup_keeps_the_clients_and_the_revocations():
         wait_fenced(cluster, "bravo")
         wait_until(lambda: sends("later"), 30, "the client follows")
         assert not sends("revoked")
+        refused = cluster.run_at(
+            "alpha", env.ZMQNET, "-p", "revoked.json", "send", "-n", "alpha", "x"
+        )
+        assert "does not know the key" in refused.out + refused.err, refused
 
 
 def test_a_bad_backup_changes_nothing():

@@ -174,7 +174,8 @@ STATE_TEST(a_machine_outside_of_its_cluster_admits_nobody_else)
         assert_int_equal(peers->n, is_joined ? 3 : 1);
         assert_int_equal(peers->clients_n + peers->managed.guests_n, is_joined ? 2 : 0);
         assert_int_equal(peers->replicas[zmqnet_peers_find(peers, "m1")].shown.role,
-                         is_joined ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE);
+                         is_joined || standing == ZN_SUPERSEDED ? ZMQNET_ROLE_MEMBER
+                                                                : ZMQNET_ROLE_NONE);
         assert_int_equal(peers->security, ZMQNET_SECURITY_REQUIRED);
         assert_null(memmem(peers->text, peers->text_bytes, "secret", 6));
         zmqnet_peers_free(&peers);

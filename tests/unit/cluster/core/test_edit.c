@@ -847,6 +847,20 @@ TEST(a_leaving_member_does_not_count_as_an_executor)
     assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "can execute seats");
 }
 
+TEST(the_last_member_with_a_log_that_is_not_open_stays_unless_it_is_stolen)
+{
+    begin("ddd");
+    struct zn_log_view *closed = &view.logs[view.logs_n++];
+    *closed = (struct zn_log_view){.name = "rota", .leader = -1, .dormant = BIT(0)};
+    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "last running machine with data of rota");
+    assert_changes(remove_stolen("m0"));
+
+    begin("ddd");
+    closed = &view.logs[view.logs_n++];
+    *closed = (struct zn_log_view){.name = "rota", .leader = -1, .dormant = BIT(0) | BIT(1)};
+    assert_changes(remove_machine("m0"));
+}
+
 /* ---- rule 10 ---- */
 
 TEST(a_revocation_is_done_when_every_listed_machine_has_stored_it)

@@ -36,11 +36,11 @@ TEST(only_a_notice_from_a_later_version_or_a_descendant_fences)
         {"ab", 10, ZN_KIN_SAME, ZN_NEWS_NONE, ZN_NEWS_NONE},
         {"ab", 9, ZN_KIN_OLDER, ZN_NEWS_NONE, ZN_NEWS_NONE},
         {"ab", 11, ZN_KIN_NEWER, ZN_NEWS_DOCUMENT, ZN_NEWS_REMOVED},
-        {"a", 99, ZN_KIN_ANCESTOR, ZN_NEWS_NONE, ZN_NEWS_NONE},
+        {"a", 99, ZN_KIN_ANCESTOR, ZN_NEWS_NONE, ZN_NEWS_SPLIT},
         {"abc", 1, ZN_KIN_DESCENDANT, ZN_NEWS_NONE, ZN_NEWS_SUPERSEDED},
         {"bcd", 99, ZN_KIN_DESCENDANT, ZN_NEWS_NONE, ZN_NEWS_SUPERSEDED},
-        {"ac", 99, ZN_KIN_SIBLING, ZN_NEWS_NONE, ZN_NEWS_SIBLING},
-        {"acd", 99, ZN_KIN_SIBLING, ZN_NEWS_NONE, ZN_NEWS_SIBLING},
+        {"ac", 99, ZN_KIN_SIBLING, ZN_NEWS_NONE, ZN_NEWS_SPLIT},
+        {"acd", 99, ZN_KIN_SIBLING, ZN_NEWS_NONE, ZN_NEWS_SPLIT},
         {"", 99, ZN_KIN_UNRELATED, ZN_NEWS_NONE, ZN_NEWS_NONE},
     };
     const struct zn_lineage ours = lineage("ab", 10);
