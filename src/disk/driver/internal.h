@@ -316,8 +316,9 @@ struct zn_snapshot_files {
     uint64_t oldest_moved;  /* the oldest file of moved records that the last compaction kept */
     unsigned compactions_n; /* the number of compaction jobs that have not ended */
 
-    /* The highest index among the transfers that may have left a file or a reservation; or 0. */
-    uint64_t incoming_index;
+    /* The highest index among the transfers that may have a reservation, and the index of the
+     * partly received file; or 0. A transfer may reserve space, and then never write. */
+    uint64_t incoming_index, written_index;
     bool is_deleting_incoming;
     struct zn_file_job incoming_deletion;
 

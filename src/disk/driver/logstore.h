@@ -413,8 +413,8 @@ bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t index, uin
 void zn_logstore_delete_obsolete_incoming(struct zn_logstore *store, uint64_t commit_index);
 /* Copies a chunk from the leader, and writes it. If the write fails, the installation fails later.
  * If memory is short, returns false, and there is no completion. */
-bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const void *data,
-                             size_t bytes);
+bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t index, uint64_t offset,
+                             const void *data, size_t bytes);
 /* Verifies the received snapshot, and gives it its final name. Backs off as ZN_WORK_INSTALL. */
 void zn_logstore_install_snapshot(struct zn_logstore *store,
                                   const struct zn_raft_snapshot *snapshot);

@@ -284,7 +284,7 @@ static void adopt_log(struct zn_logstore *store)
     store->snapshots.oldest_moved = job->moved_first;
     store->opener.has_quarantine = job->has_quarantine;
     zn_logstore_adopt_snapshot(store, &job->recovered.snapshot);
-    store->snapshots.incoming_index = job->recovered.incoming_index;
+    store->snapshots.written_index = job->recovered.incoming_index;
     zn_history_free(&job->in_wal);
     if (!slot)
         return;

@@ -170,12 +170,13 @@ static void chunk_written(struct zn_logstore *store, struct zn_file_job *job)
     free(chunk);
 }
 
-bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const void *data,
-                             size_t bytes)
+bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t index, uint64_t offset,
+                             const void *data, size_t bytes)
 {
     struct chunk_job *chunk = malloc(sizeof *chunk + bytes);
     if (!chunk)
         return false;
+    store->snapshots.written_index = index;
     chunk->offset = offset;
     chunk->bytes = bytes;
     if (bytes > 0)
@@ -203,11 +204,14 @@ static void incoming_deleted(struct zn_logstore *store, struct zn_file_job *job)
 void zn_logstore_delete_obsolete_incoming(struct zn_logstore *store, uint64_t commit_index)
 {
     struct zn_snapshot_files *snapshots = &store->snapshots;
-    if (snapshots->incoming_index == 0 || snapshots->incoming_index > commit_index ||
-        snapshots->is_deleting_incoming)
+    uint64_t index =
+        snapshots->written_index ? snapshots->written_index : snapshots->incoming_index;
+    if (index == 0 || index > commit_index || snapshots->is_deleting_incoming)
         return;
     ZN_SOMETIMES(true, "entries overtake a partly received snapshot");
-    snapshots->incoming_index = 0;
+    snapshots->written_index = 0;
+    if (snapshots->incoming_index <= commit_index)
+        snapshots->incoming_index = 0;
     snapshots->is_deleting_incoming = true;
     zn_jobs_submit(store, &snapshots->incoming_deletion, delete_incoming, incoming_deleted);
 }
@@ -228,7 +232,7 @@ static void installed(struct zn_logstore *store, struct zn_file_job *job)
         zn_make_room(store->dir, &job->fault);
     if (job->rc == 0)
         note_growth(store, store->snapshots.install.snapshot.bytes, store->snapshots.latest_bytes);
-    store->snapshots.incoming_index = 0;
+    store->snapshots.incoming_index = store->snapshots.written_index = 0;
     zn_space_release(store, &store->space.incoming);
     zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;

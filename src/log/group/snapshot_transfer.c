@@ -79,7 +79,7 @@ void zn_snapshot_transfer_store_chunk(struct zn_group *group,
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     size_t bytes = (size_t)m->chunk_bytes;
-    if (!zn_logstore_write_chunk(group->store, m->offset, data, bytes))
+    if (!zn_logstore_write_chunk(group->store, m->last_index, m->offset, data, bytes))
         return;
     transfer->unwritten_n++;
     transfer->unwritten_bytes += bytes;

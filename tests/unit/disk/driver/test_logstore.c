@@ -739,7 +739,7 @@ STORE(a_read_comes_before_a_compaction_that_is_requested_after_it)
 static void send_to_bravo(const struct zn_raft_snapshot *snapshot, const struct zn_bytes *file,
                           size_t bytes)
 {
-    assert_true(zn_logstore_write_chunk(bravo.store, 0, file->data, bytes));
+    assert_true(zn_logstore_write_chunk(bravo.store, snapshot->index, 0, file->data, bytes));
     zn_logstore_install_snapshot(bravo.store, snapshot);
     EXPECT_AT(&bravo, ZN_LOGSTORE_CHUNK_WRITTEN);
     assert_int_equal(last.chunk_bytes, bytes);
@@ -773,6 +773,24 @@ STORE(a_snapshot_from_the_leader_is_installed_only_if_it_is_whole)
     assert_int_equal(zn_logstore_snapshot_index(bravo.store), 0); /* until it is adopted */
     zn_raft_command_drop(&last.configuration);
     zn_bytes_free(&file);
+}
+
+STORE(an_obsolete_part_of_a_snapshot_is_deleted_although_a_later_transfer_has_reserved_space)
+{
+    char path[sizeof bravo.path + 32];
+    start_log(&bravo);
+    snprintf(path, sizeof path, "%s/raft/" ZN_INCOMING_NAME, bravo.path);
+    assert_true(zn_logstore_reserve_incoming(bravo.store, 5, 100));
+    assert_true(zn_logstore_write_chunk(bravo.store, 5, 0, "part", 4));
+    EXPECT_AT(&bravo, ZN_LOGSTORE_CHUNK_WRITTEN);
+    assert_true(zn_logstore_reserve_incoming(bravo.store, 9, 100));
+
+    zn_logstore_delete_obsolete_incoming(bravo.store, 4);
+    EXPECT_AT(&bravo, NONE);
+    assert_int_equal(access(path, F_OK), 0);
+    zn_logstore_delete_obsolete_incoming(bravo.store, 5);
+    EXPECT_AT(&bravo, NONE);
+    assert_int_equal(access(path, F_OK), -1);
 }
 
 /* ---- reading the WAL ---- */
