@@ -149,6 +149,11 @@ static void call_end(struct call *call, int status, enum zmqnet_cause cause)
     call->open = false;
     call->ended_us = sim_now_us();
     check_deadline(call);
+    /* The nemesis's burst is an overload. If each of its transactions takes many entries, that
+     * overload may last for longer than the calm after a fault. */
+    if (sim_world.plan->staged_bytes != 0 && status == 0 && call->timeout_ms == BURST_TIMEOUT_MS &&
+        call->made_us <= sim_world.faults_until_us)
+        sim_world.disturbed_us = sim_max(sim_world.disturbed_us, sim_now_us());
     check_availability(call, status, cause);
     if (status == 0 && call->begun_us >= probe_since_us)
         proved[host->number][call->at->number][call->kind] = true;

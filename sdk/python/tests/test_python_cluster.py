@@ -330,3 +330,21 @@ with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
     assert other.call(Shop.sell) == 3
 """
     passes(mesh, program)
+
+
+def test_a_recovery_refuses_a_backup_that_the_release_cannot_migrate(mesh):
+    program = """
+def release(*versions):
+    members = {f"to_{n}": zmqnet.migration(n)(lambda data: None) for n in versions}
+    return dataclasses.dataclass(type("Shop", (Shop,), members))
+
+import dataclasses
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    shop.client.backup("first.backup")
+zmqnet.open(release(2), **place("alpha")).close()
+with zmqnet.open(release(3), **place("alpha")) as shop:
+    with raises(zmqnet.Error, match="can migrate only from version 2"):
+        shop.cluster.recover("first.backup")
+    assert shop.call(Shop.sell) == 1
+"""
+    passes(mesh, program)

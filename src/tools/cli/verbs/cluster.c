@@ -166,5 +166,6 @@ int zn_cmd_cluster(const struct zn_options *o)
         return 0;
     }
     zn_text_free(&call.out);
-    return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(&call.diag, rc));
+    const char *hint = rc == ZMQNET_EHASDATA ? "in this command, that option is --set-aside" : "";
+    return zn_command_problem(o, zn_problem_kind_of(rc), hint, "%s", zn_diag_text(&call.diag, rc));
 }

@@ -86,6 +86,17 @@ static const char *const notes[ZN_VERBS_N] = {
         "\nThe log's time never goes back by itself. Correct the clocks of the machines first.\n"
         "This command then sets the log's time to the clocks of the majority. Timers that\n"
         "have fired and idempotency keys that have expired are not restored.\n",
+    [ZN_VERB_cluster] =
+        "\nEach operation acts on the running machine in --data:\n"
+        "\n"
+        "  invite           print a token, with which one machine can join within an hour\n"
+        "  join [TOKEN]     make this machine join the cluster that has made the token\n"
+        "  remove NAME      take a machine out, whether it is running or dead\n"
+        "  meet ADDRESS...  find the other machines, after all addresses have changed\n"
+        "  rotate           give this machine a new key\n"
+        "  grant NAME FILE  give a client access, and write the one file that it needs\n"
+        "  revoke NAME      end a client's access\n"
+        "  recover [FILE]   continue with this machine alone, or from the backup in FILE\n",
     [ZN_VERB_bench] =
         "\nWithout --rate, a client sends its next message when it receives an answer. With\n"
         "--rate, messages are due on a fixed schedule, and latency is measured from the\n"
