@@ -524,7 +524,10 @@ static bool is_only_disturbance(const struct sim_host *host, uint64_t since_us)
 {
     bool is_deploy = sim_world.recipe.action == SIM_DO_ROLLING_RESTART ||
                      sim_world.recipe.action == SIM_DO_UPGRADE;
-    if ((sim_world.in_recipe && !is_deploy) || sim_plan_strains_link(sim_world.plan) ||
+    /* SIGTERM waits for a second. The excuse may wait for two earlier commits of several syncs. */
+    bool is_disk_too_slow = sim_world.plan->sync_us >= 200 * ZN_MS;
+    if ((sim_world.in_recipe && !is_deploy) || is_disk_too_slow ||
+        sim_plan_strains_link(sim_world.plan) ||
         (sim_world.harmed_until_us != 0 && sim_world.harmed_until_us + UNHARMED_US > since_us))
         return false;
     SIM_EACH_REPLICA (other) {

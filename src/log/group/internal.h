@@ -213,7 +213,8 @@ struct zn_room {
     /* In this turn, a command had to wait for disk space. The group is then polled, because a
      * commit in another group may make room for the command. */
     bool is_waiting;
-    /* The commit index, and the last time at which it advanced or all entries were committed. */
+    /* The commit index, and the last time at which it advanced, or at which there was a leader and
+     * all entries were committed. */
     uint64_t commit_index, committed_us;
 };
 

@@ -12,7 +12,9 @@
 #define UNCOMMITTED_DIVISOR 4 /* rule 3 */
 #define NOTABLE_DIVISOR 8     /* a change by this fraction is reported at once */
 #define REPEAT_US ZN_SECOND
-#define STALLED_US ZN_RAFT_ELECTION_US
+/* A replica that has spent its reserve may never compact again. So it first gives the other members
+ * time for an ordinary election, or for the restart of their leader. */
+#define STALLED_US (4 * ZN_SECOND)
 #define OUTDATED_US (2 * REPEAT_US)
 #define PRESUMED_BYTES_MAX (2 * (uint64_t)ZN_RAFT_ENTRY_BYTES_MAX) /* rule 4 */
 
@@ -159,10 +161,11 @@ void zn_room_tick(struct zn_group *group)
     const struct zn_raft_status raft = zn_group_raft_status(group);
     bool has_uncommitted =
         raft.catch_up_index <= raft.last_index && raft.commit_index < raft.last_index;
-    if (!has_uncommitted || raft.commit_index != room->commit_index)
+    bool is_stalled = raft.leader_id == 0 || has_uncommitted;
+    if (!is_stalled || raft.commit_index != room->commit_index || room->committed_us == 0)
         room->committed_us = now_us;
     room->commit_index = raft.commit_index;
-    bool is_needed = raft.leader_id == 0 || now_us >= room->committed_us + STALLED_US;
+    bool is_needed = now_us >= room->committed_us + STALLED_US;
     if (is_needed && zn_logstore_error(group->store, now_us) == ENOSPC)
         zn_logstore_spend_reserve(group->store);
 }

@@ -145,8 +145,8 @@ class Election:
                 claim["replica"] != replica or set(services).isdisjoint(claim["services"])
             ):
                 remedy = (
-                    "Give each replica its own `data_dir`, or stop the other program. All workers of "
-                    "one replica need the same `name`"
+                    "Give each replica its own `data_dir`, or stop the other program. All workers "
+                    "of one replica need the same `name`"
                 )
                 remedy = SEVERAL if claim["replica"] == replica else remedy
                 raise Error(
