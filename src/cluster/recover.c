@@ -253,7 +253,7 @@ static int fetch_from_survivors(struct recovering *r, size_t log, zmqnet_node *c
         else
             rc = zn_error_set(r->diag, ZMQNET_ECONFIG,
                               "no running machine can supply the data of %s: %.300s. Nothing was "
-                              "changed. Pass a backup",
+                              "changed. Remove that cause and repeat the call, or pass a backup",
                               title_of(r->logs[log]), b.diag.text);
     }
     stpcpy(via, b.via);

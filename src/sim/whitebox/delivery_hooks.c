@@ -18,6 +18,7 @@
 #include "log/actor/replicas.h"
 #include "log/group/internal.h"
 #include "log/group/outbox.h"
+#include "log/host/internal.h"
 #include "mesh/core/limits.h"
 #include "mesh/loop/node.h"
 #include "mesh/transport/internal.h"
@@ -168,6 +169,17 @@ bool __wrap_zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
 }
 
 /* ---- receiving ---- */
+
+/* During a recovery, a machine ignores the messages of all logs. It continues if the recovery
+ * fails. */
+SIM_WRAP(zn_logs_suspend);
+void __wrap_zn_logs_suspend(struct zn_logs *logs, enum zn_suspension suspension)
+{
+    for (int from = 0; logs->suspension == ZN_SUSPEND_VOTING && from < SIM_REPLICAS_MAX; from++)
+        for (struct message *m = streams[from][sim_this_machine()->number].first; m; m = m->next)
+            m->may_be_lost = true;
+    __real_zn_logs_suspend(logs, suspension);
+}
 
 static bool may_be_lost(const struct stream *stream, const struct message *m)
 {
