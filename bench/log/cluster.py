@@ -3,7 +3,7 @@
 """Measures a managed cluster: how long a join takes, for how long its changes pause writes, and its
 rates beside those of a cluster with a peers file and keys.
 
-    ZMQNET_BUILD=build-release .venv/bin/python bench/log/cluster.py [--rounds N]
+    ZMQNET_COMMAND=build-release/zmqnet .venv/bin/python bench/log/cluster.py [--rounds N]
 
 The two clusters take turns, and each ratio is that of one pair of runs."""
 

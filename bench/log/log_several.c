@@ -7,7 +7,7 @@
  *
  * A replica with so many logs in one directory; and a process with the clients, which keep OPEN appends open, spread over the logs, for MS.
  * This one counts the commits, and prints a line of JSON. With an MS of 0 it goes on for ever, with a line for each second, and
- * reads the peers file again and again, unless the cluster is managed. It ends if an append fails.
+ * reads the peers file again and again, unless that file has keys. It ends if an append fails.
  * ZMQNET_KEY names its key file.
  */
 #include <stdlib.h>
@@ -15,7 +15,6 @@
 
 #include "base/limits.h"
 #include "log.h"
-#include "mesh/peers/peers.h"
 #include "zmqnet_raft.h"
 
 static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
@@ -116,8 +115,8 @@ int main(int argc, char **argv)
         log_fail(argv[2], "zmqnet_start");
     if (is_client)
         run_clients(log_number(argv[2]), log_number(argv[3]), logs);
-    while (!is_client || peers->managed.is_on ||
-           zmqnet_reload_file(node, false, &diag, argv[1]) == 0)
+    bool has_keys = zmqnet_peers_security(peers) != ZMQNET_SECURITY_NONE;
+    while (!is_client || has_keys || zmqnet_reload_file(node, false, &diag, argv[1]) == 0)
         sleep(1);
     log_fail(argv[1], diag.text);
 }
