@@ -241,17 +241,20 @@ static int load_file(struct zn_machine_state *state, const char *dir, const char
 
 bool zn_state_needs_repair(const char *dir)
 {
+    json_t *roots[FILES_N];
     bool is_damaged = false;
     for (size_t i = 0; i < FILES_N; i++) {
         char path[PATH_MAX + sizeof "/" ZN_MACHINE_FILE_COPY];
         uint8_t secret_key[ZN_KEY_BYTES];
         struct zmqnet_diag unread;
-        json_t *root;
         snprintf(path, sizeof path, "%s/%s", dir, files[i]);
-        is_damaged |= zn_keyed_peers_read(path, &root, secret_key, &unread) != 0;
-        json_decref(root);
+        is_damaged |= zn_keyed_peers_read(path, &roots[i], secret_key, &unread) != 0;
         zn_secret_wipe(secret_key, sizeof secret_key);
     }
+    /* After a crash between the two writes, the state may have been loaded from either file. */
+    is_damaged = is_damaged || !json_equal(roots[0], roots[1]);
+    for (size_t i = 0; i < FILES_N; i++)
+        json_decref(roots[i]);
     return is_damaged;
 }
 

@@ -71,7 +71,7 @@ bool zn_state_is_new_cluster(const struct zn_machine_state *state);
 /* Reads the state into a zeroed struct. Returns 0, 1 if the directory has no state, or the code of
  * `diag`. */
 int zn_state_load(struct zn_machine_state *state, const char *dir, struct zmqnet_diag *diag);
-/* Returns whether the file or its copy cannot be read. Storing the state repairs both. */
+/* Returns whether the file and its copy differ or cannot be read. Storing repairs both. */
 bool zn_state_needs_repair(const char *dir);
 /* Returns 0, or an errno. After an error, a restart may find either the old state or the new. */
 int zn_state_store(const struct zn_machine_state *state, const char *dir);

@@ -216,6 +216,19 @@ STATE_TEST(a_damaged_or_missing_file_is_restored_from_the_copy)
     assert_loads();
 }
 
+/* A read error may make the next start use the copy, which is then ahead of the file. */
+STATE_TEST(a_file_that_is_behind_its_copy_needs_repair)
+{
+    char previous[sizeof original + 8];
+    snprintf(previous, sizeof previous, "%s.old", original);
+    store();
+    assert_int_equal(rename(original, previous), 0);
+    stored.document.lineage.version++;
+    store();
+    assert_int_equal(rename(previous, original), 0);
+    assert_true(zn_state_needs_repair(dir));
+}
+
 STATE_TEST(a_damaged_copy_does_no_harm)
 {
     store();
