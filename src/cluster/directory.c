@@ -80,8 +80,8 @@ int zn_machine_set_logs_aside(int dir, uint64_t aside_id)
 static enum zn_logs_found judge_log(const struct zn_inspected_log *log)
 {
     struct zn_raft_configuration conf;
-    if (!log->members) /* a damaged log is left to the replica, which explains it */
-        return log->is_whole && log->snapshot.index == 0 ? ZN_FOUND_NO_LOG : ZN_FOUND_SOLE_LOGS;
+    if (!log->members)
+        return log->is_whole && log->snapshot.index == 0 ? ZN_FOUND_NO_LOG : ZN_FOUND_UNREADABLE;
     zn_raft_configuration_decode(log->members, &conf);
     return conf.n == 1 && (log->member_id == 0 || conf.members[0].id == log->member_id)
                ? ZN_FOUND_SOLE_LOGS

@@ -42,6 +42,7 @@ int zn_machine_set_logs_aside(int dir, uint64_t aside_id);
 /* What the directory of the program's logs contains. */
 enum zn_logs_found {
     ZN_FOUND_NO_LOG,      /* no log has been bootstrapped or joined there */
+    ZN_FOUND_UNREADABLE,  /* a log is damaged, or cannot be read at the moment */
     ZN_FOUND_SOLE_LOGS,   /* this replica is the only member of each log */
     ZN_FOUND_SHARED_LOGS, /* a log has other members */
 };

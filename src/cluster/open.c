@@ -313,8 +313,11 @@ static int begin_state(struct opening *o)
     else if (!state->name[0])
         default_name(state->name);
     state->resets_system_log = true;
-    /* Logs that have other members must neither run nor be set aside before the join commits. */
-    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS;
+    /* Logs that have other members must neither run nor be set aside before the join commits. An
+     * earlier attempt to join has found either such logs or none, even if they are unreadable now.
+     * Any other damaged log is left to the replica, which explains it. */
+    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS ||
+                                 (found == ZN_FOUND_UNREADABLE && joins && o->had_unjoined_file);
     if (cluster->has_stand_in_logs)
         cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);
     /* Empty logs remember the name of an earlier attempt to join. */
@@ -323,7 +326,7 @@ static int begin_state(struct opening *o)
         if (error != 0)
             return fail_in_directory(o, error);
     }
-    if (joins && found != ZN_FOUND_SOLE_LOGS)
+    if (joins && (found == ZN_FOUND_NO_LOG || cluster->has_stand_in_logs))
         return 0;
     struct zn_machine self = {.keys.n = 1};
     stpcpy(self.name, state->name);
