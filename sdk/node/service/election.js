@@ -24,6 +24,7 @@
  */
 import cluster from "node:cluster";
 import * as fs from "node:fs";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -274,10 +275,20 @@ export class Election {
         }
     }
 
+    /* On a full disk, the file is overwritten in place, which needs no new space. A replica must
+     * start even then, because only a running replica reports the disk. */
     #write(name, value) {
-        const draft = this.#path(`${name}.new`);
-        fs.writeFileSync(draft, JSON.stringify(value, null, 4) + "\n", { mode: 0o600 });
-        fs.renameSync(draft, this.#path(name));
+        const [path, draft] = [this.#path(name), this.#path(`${name}.new`)];
+        const text = JSON.stringify(value, null, 4) + "\n";
+        try {
+            fs.writeFileSync(draft, text, { mode: 0o600 });
+            fs.renameSync(draft, path);
+        } catch (error) {
+            const { ENOSPC, EDQUOT } = constants.errno;
+            if (![ENOSPC, EDQUOT].includes(-error.errno) || !fs.existsSync(path)) throw error;
+            const padding = Math.max(0, fs.statSync(path).size - Buffer.byteLength(text));
+            fs.writeFileSync(path, text + " ".repeat(padding), { flag: "r+" });
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 import http.client
 import shutil
 import stat
+import subprocess
 
 import pytest
 
@@ -436,3 +437,28 @@ def test_a_cluster_of_one_continues_under_a_peers_file(mesh, machines):
     alpha, bravo, _ = (worker.ready() for worker in workers)
     assert add(bravo, "rum") == 2 and members(alpha) == list(mesh.names)
     assert "peers.json" in fails("ECONFIG", alpha.cluster, "invite").text
+
+
+# ---- a full disk ----
+
+
+@pytest.mark.needs("mounts")
+def test_a_machine_with_a_full_disk_restarts_and_reports_the_disk(machines, mesh):
+    disk = mesh.dir / "alpha"
+    disk.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m,mode=700", "none", disk], check=True)
+    try:
+        first = machines.open("alpha")
+        assert add(first, "tea") == 1
+        machines.drivers[0].proc.kill()
+        with pytest.raises(OSError, match="No space"), open(disk / "filler", "wb", 0) as filler:
+            while True:
+                filler.write(bytes(1 << 16))
+
+        second = machines.start("alpha", wait=False).ready()
+        wanted = {"disk_full", "disk_failed", "no_space"}
+        wait_until(lambda: wanted & set(codes(second)), 60, "the machine reports its disk")
+        (disk / "filler").unlink()
+        assert add(second, "jam", timeout=60) == 2
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)

@@ -15,6 +15,7 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import json
 import os
@@ -265,9 +266,18 @@ class Election:
             return None
 
     def _write(self, name: str, value: Json) -> None:
-        draft = self.directory / f"{name}.new"
-        draft.write_text(json.dumps(value))
-        draft.replace(self.directory / name)
+        """On a full disk, the file is overwritten in place, which needs no new space. A replica
+        must start even then, because only a running replica reports the disk."""
+        path, draft = self.directory / name, self.directory / f"{name}.new"
+        text = json.dumps(value).encode()
+        try:
+            draft.write_bytes(text)
+            draft.replace(path)
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not path.exists():
+                raise
+            with path.open("r+b") as file:
+                file.write(text.ljust(path.stat().st_size))
 
 
 def title_of(claim: Json) -> str:
