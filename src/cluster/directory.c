@@ -8,6 +8,7 @@
 #include "disk/files/inspect.h"
 #include "disk/files/names.h"
 #include "os/fs.h"
+#include "os/local_socket.h"
 #include "raft/configuration.h"
 
 #define DELETED_DIR "deleted"
@@ -102,7 +103,15 @@ int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqn
             *found = judge_log(&inspection.logs[i]);
     if (inspection.is_incomplete)
         rc = zn_fault_io(&fault, "", ENOMEM);
+    /* The logs of another storage format are not listed, but they exist. */
+    bool is_refused = rc == 0 && inspection.logs_n == 0 && inspection.files_n > 0 &&
+                      inspection.files[0].verdict == ZN_INTEGRITY_REFUSED;
+    if (is_refused)
+        zn_error_set_for_path(diag, ZMQNET_ECONFIG, path.text, "/%s: %s", inspection.files[0].name,
+                              inspection.files[0].detail);
     zn_inspection_free(&inspection);
+    if (is_refused)
+        return diag->code;
     /* Without an errno, the directory is no data directory yet, or opening it will be refused. */
     if (rc == 0 || fault.error == 0)
         return 0;
@@ -145,15 +154,77 @@ static void add_if_log(const char *entry, void *arg)
         snprintf(names->at[names->n++], sizeof *names->at, "%s", zn_datafile_log(&file));
 }
 
-int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag)
+static void add_if_backup(const char *entry, void *names)
 {
-    int fd = zn_fs_open(AT_FDCWD, log_dir, O_RDONLY | O_DIRECTORY);
-    names->n = 0;
-    int error = fd < 0 || zn_fs_list(fd, add_if_log, names) != 0 ? errno : 0;
+    char subdirectory[NAME_MAX + 1];
+    const char *suffix = strrchr(entry, '.');
+    if (!suffix || strcmp(suffix, ZN_BACKUP_SUFFIX) != 0)
+        return;
+    snprintf(subdirectory, sizeof subdirectory, "%.*s", (int)(suffix - entry), entry);
+    add_if_log(subdirectory, names);
+}
+
+/* A missing directory counts as empty. */
+static int list_entries(const char *path, void (*visit)(const char *entry, void *arg), void *arg,
+                        struct zmqnet_diag *diag)
+{
+    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    int error = fd < 0 || zn_fs_list(fd, visit, arg) != 0 ? errno : 0;
     zn_fs_close(&fd);
     if (error == 0 || error == ENOENT)
         return 0;
-    return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, log_dir, ": %s", strerror(error));
+    return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path, ": %s", strerror(error));
+}
+
+/* Each attempt to open a log leaves a subdirectory, even if the attempt fails. */
+static bool may_have_begun(const char *log_dir, const char *log)
+{
+    struct zn_metadata metadata = {0};
+    struct zn_mirror mirror;
+    struct zn_fault fault;
+    const struct zn_path path = zn_path_in(log_dir, zn_datafile_subdirectory(log).name);
+    int fd = zn_fs_open(AT_FDCWD, path.text, O_RDONLY | O_DIRECTORY);
+    bool may_have = true;
+    if (fd >= 0 && zn_metadata_read(fd, &mirror, &metadata, &fault) == 0)
+        may_have = metadata.origin.group_id != 0;
+    else if (fd >= 0)
+        may_have =
+            zn_fs_access(zn_path_in(path.text, ZN_METADATA_NAME).text) == 0 || errno != ENOENT;
+    zn_metadata_free(&metadata);
+    zn_fs_close(&fd);
+    return may_have;
+}
+
+int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag)
+{
+    names->n = 0;
+    int rc = list_entries(log_dir, add_if_log, names, diag);
+    for (size_t i = names->n; i-- > 0;)
+        if (!may_have_begun(log_dir, names->at[i]))
+            memmove(names->at[i], names->at[--names->n], sizeof *names->at);
+    return rc;
+}
+
+int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
+                            struct zmqnet_diag *diag)
+{
+    names->n = 0;
+    return list_entries(recovery_dir, add_if_backup, names, diag);
+}
+
+static void note_if_foreign(const char *entry, void *has_foreign)
+{
+    struct zn_datafile file;
+    *(bool *)has_foreign |= !zn_datafile_parse(entry, ZN_IN_DATADIR, &file) &&
+                            strcmp(entry, ZN_LOCK_NAME) != 0 &&
+                            strcmp(entry, ZN_LOCAL_SOCKET_NAME) != 0;
+}
+
+bool zn_machine_has_only_own_files(const char *log_dir)
+{
+    struct zmqnet_diag unread;
+    bool has_foreign = false;
+    return list_entries(log_dir, note_if_foreign, &has_foreign, &unread) == 0 && !has_foreign;
 }
 
 void zn_log_names_erase(struct zn_log_names *names, const char *name)

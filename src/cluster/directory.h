@@ -55,8 +55,14 @@ struct zn_log_names {
     char at[ZN_RAFT_LOGS_MAX][ZN_NAME_MAX + 1];
 };
 
-/* Lists the logs that have a subdirectory in `log_dir`. Returns 0, or the code of `diag`. */
+/* Lists the logs that have been bootstrapped or joined in `log_dir`, and those whose metadata
+ * cannot be read. Returns 0, or the code of `diag`. */
 int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag);
+/* The same for the logs that have a backup in `recovery_dir`. */
+int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
+                            struct zmqnet_diag *diag);
+/* Returns false if the directory has a file that no log has created, or cannot be listed. */
+bool zn_machine_has_only_own_files(const char *log_dir);
 /* Does nothing if the name is missing. Changes the order. */
 void zn_log_names_erase(struct zn_log_names *names, const char *name);
 

@@ -94,7 +94,7 @@ struct zn_cluster {
     char dir[PATH_MAX];
     int dir_fd; /* holds the lock */
     struct zn_path log_dir, recovery_dir;
-    struct zn_log_names stored_logs; /* the logs in `log_dir` before the program has opened any */
+    struct zn_log_names stored_logs; /* the logs that had begun in `log_dir` before the open */
     bool has_stand_in_logs;          /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
@@ -122,6 +122,7 @@ struct zn_cluster {
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
+    char unrestored[ZN_NAME_MAX + 1]; /* a log of the last recovery that is not open; or "" */
 };
 
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat
@@ -245,8 +246,13 @@ int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char
 /* Serves zmqnet_cluster_recover(). `backup` may be NULL. */
 void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_us,
                 struct zn_answer *answer);
-/* Deletes the backups of a recovery, once the logs have started from them. */
+/* Deletes the backups of a recovery, once the logs have started from them. Sets `unrestored`. */
 void zn_recover_finish(struct zn_cluster *cluster);
+
+#define ZN_UNRESTORED_FORMAT                                                                       \
+    "The last recovery has data of %s, which the program has not opened. Run a release that has "  \
+    "this service. If the data is no longer needed, delete its backup in the "                     \
+    "subdirectory " ZN_RECOVERY_DIR
 
 /* ---- thread.c ---- */
 

@@ -420,6 +420,9 @@ static int check_standing(const struct joining *j)
         return 0;
     if (memcmp(state->used_invitation, j->invitation->public_key, ZN_KEY_BYTES) == 0)
         return 1;
+    zn_recover_finish(cluster);
+    if (cluster->unrestored[0])
+        return zn_error_set(j->diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored);
     if (state->document.machines_n > 1)
         return zn_error_set(j->diag, ZMQNET_ESTATE,
                             "this machine already belongs to a cluster of %zu machines. Remove it "

@@ -32,7 +32,7 @@ struct opening {
 /* ---- the functions of struct zn_manager ---- */
 
 /* The option `restore` was meant for the data that a join or a recovery has since set aside. A
- * restored log would compete with the cluster's log. */
+ * restored log would compete with the cluster's log. A machine without a role never begins a log. */
 static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
 {
     static const uint8_t never[ZN_KEY_BYTES];
@@ -41,6 +41,9 @@ static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
         return true;
     bool was_replaced = memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0 ||
                         state->document.lineage.epochs_n > 1;
+    size_t self = (size_t)zn_document_find(&state->document, state->name);
+    if (was_replaced && zn_document_role(&state->document, self) == ZMQNET_ROLE_NONE)
+        return true;
     for (size_t i = 0; was_replaced && i < cluster->stored_logs.n; i++)
         if (strcmp(cluster->stored_logs.at[i], log) == 0)
             return true;
@@ -65,8 +68,12 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     /* The thread, which may change the state, starts with the node. */
     if (zn_node_runs(cluster->node))
         return 0;
-    if (has_outlived_restore(cluster, name))
+    if (options->restore && has_outlived_restore(cluster, name)) {
+        zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.restore_ignored",
+                       "the option `restore` is ignored, because this machine has joined a cluster "
+                       "or has recovered. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
+    }
     if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
@@ -313,19 +320,22 @@ static int begin_state(struct opening *o)
     else if (!state->name[0])
         default_name(state->name);
     state->resets_system_log = true;
-    /* Logs that have other members must neither run nor be set aside before the join commits. An
-     * earlier attempt to join has found either such logs or none, even if they are unreadable now.
-     * Any other damaged log is left to the replica, which explains it. */
-    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS ||
-                                 (found == ZN_FOUND_UNREADABLE && joins && o->had_unjoined_file);
-    if (cluster->has_stand_in_logs)
-        cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);
-    /* Empty logs remember the name of an earlier attempt to join. */
-    if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
+    /* Empty logs remember the name of an earlier attempt to join, so they must go. A directory that
+     * also has somebody else's files is set aside instead of being deleted. */
+    bool has_stale_logs = found == ZN_FOUND_NO_LOG && o->had_unjoined_file;
+    if (has_stale_logs && zn_machine_has_only_own_files(cluster->log_dir.text)) {
         int error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_LOGS);
         if (error != 0)
             return fail_in_directory(o, error);
+        has_stale_logs = false;
     }
+    /* Logs that have other members must neither run nor be set aside before the join commits. An
+     * earlier attempt to join has found either such logs or none, even if they are unreadable now.
+     * Any other damaged log is left to the replica, which explains it. */
+    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS || (has_stale_logs && joins) ||
+                                 (found == ZN_FOUND_UNREADABLE && joins && o->had_unjoined_file);
+    if (cluster->has_stand_in_logs)
+        cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);
     if (joins && (found == ZN_FOUND_NO_LOG || cluster->has_stand_in_logs))
         return 0;
     struct zn_machine self = {.keys.n = 1};

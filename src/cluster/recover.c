@@ -442,7 +442,9 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
         .cluster = cluster, .backup = backup, .until_us = until_us, .diag = &answer->diag};
     zn_recover_finish(cluster);
     int rc = 0;
-    if (cluster->state.restores || !zn_cluster_in_loop(cluster, list_logs, &r))
+    if (cluster->unrestored[0])
+        rc = zn_error_set(r.diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored);
+    else if (cluster->state.restores || !zn_cluster_in_loop(cluster, list_logs, &r))
         rc = zn_error_set(r.diag, ZMQNET_ESTATE, "the last recovery has not finished yet");
     if (rc == 0)
         rc = check_need(&r);
@@ -461,23 +463,46 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
 
 /* ---- afterwards ---- */
 
-static void check_restored(struct zn_cluster *cluster, void *are_restored)
+struct progress {
+    bool are_restored; /* all open logs */
+    struct zn_log_names open;
+};
+
+static void check_restored(struct zn_cluster *cluster, void *arg)
 {
+    struct progress *progress = arg;
     const zmqnet_status *status = zn_node_own_status(cluster->node);
-    *(bool *)are_restored = true;
-    for (size_t i = 0; i < status->logs_n; i++)
-        *(bool *)are_restored &= status->logs[i].term != 0 && status->logs[i].commit_index != 0;
+    progress->are_restored = true;
+    for (size_t i = 0; i < status->logs_n; i++) {
+        progress->are_restored &= status->logs[i].term != 0 && status->logs[i].commit_index != 0;
+        stpcpy(progress->open.at[progress->open.n++], status->logs[i].name);
+    }
 }
 
+/* The program that restarts after a crash may open fewer logs than the program that has recovered.
+ * The backup of such a log may be the only copy of its data. */
 void zn_recover_finish(struct zn_cluster *cluster)
 {
     struct zmqnet_diag unread;
-    bool are_restored = false;
-    if (!cluster->state.restores || !zn_cluster_in_loop(cluster, check_restored, &are_restored) ||
-        !are_restored)
+    struct progress progress = {0};
+    struct zn_log_names closed;
+    /* Until the data has been set aside, the open logs are still the previous ones. */
+    if (!cluster->state.restores || cluster->state.aside_id != 0)
+        return;
+    if (!zn_cluster_in_loop(cluster, check_restored, &progress) ||
+        zn_machine_list_backups(cluster->recovery_dir.text, &closed, &unread) != 0)
+        return;
+    for (size_t i = 0; i < progress.open.n; i++)
+        zn_log_names_erase(&closed, progress.open.at[i]);
+    cluster->unrestored[0] = '\0';
+    if (closed.n > 0)
+        stpcpy(cluster->unrestored, closed.at[0][0] ? closed.at[0] : "the unnamed log");
+    if (!progress.are_restored)
         return;
     /* A log that has started ignores a missing backup, so the order does not matter to a crash. */
-    if (zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
+    for (size_t i = 0; closed.n > 0 && i < progress.open.n; i++)
+        (void)zn_fs_unlink(AT_FDCWD, zn_recovery_path(cluster->dir, progress.open.at[i]).text);
+    if (closed.n > 0 || zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
         return;
     cluster->state.restores = false;
     (void)zn_cluster_commit(cluster, &unread);

@@ -307,9 +307,33 @@ with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
 with zmqnet.open(Shop, **place("alpha")) as shop:
     with zmqnet.open(Shop, join=shop.cluster.invite(), **place("bravo")) as other:
         other.cluster.wait()
-        with raises(zmqnet.Error, match="alpha is the last running machine with data of Rota"):
+        with raises(zmqnet.Error, match="alpha has data of Rota"):
             other.cluster.remove("alpha")
         shop.cluster.remove("bravo")
+"""
+    passes(mesh, program)
+
+
+def test_a_recovery_keeps_the_backup_of_a_service_that_the_next_start_does_not_open(mesh):
+    program = """
+if os.fork() == 0:
+    shop, rota = zmqnet.open_all(Shop, Rota, **place("alpha"))
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (1, 1)
+    shop.client.backup("shop.backup", log="Shop")
+    zmqnet.service.host.Host._reopen = lambda *_: os._exit(7)  # a crash after the new epoch
+    shop.cluster.recover("shop.backup")
+assert os.waitstatus_to_exitcode(os.wait()[1]) == 7
+
+with zmqnet.open(Shop, **place("bravo")) as other, zmqnet.open(Shop, **place("alpha")) as shop:
+    assert shop.call(Shop.sell) == 2
+    until(lambda: not os.path.exists("alpha/recovery/raft-Shop.backup"))
+    assert os.path.exists("alpha/recovery/raft-Rota.backup")
+    until(lambda: any("Rota" in problem.remedy for problem in shop.health().problems))
+    with raises(zmqnet.Error, match="Rota, which the program has not opened"):
+        shop.cluster.join(other.cluster.invite(), set_aside=True)
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (3, 2)
+    assert shop.cluster.invite() and not os.path.exists("alpha/recovery")
 """
     passes(mesh, program)
 
@@ -328,6 +352,25 @@ with zmqnet.open(Shop, restore="old.backup", wait=False, **place("bravo")) as ot
     other.cluster.recover()
 with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
     assert other.call(Shop.sell) == 3
+"""
+    passes(mesh, program)
+
+
+def test_the_option_restore_can_be_corrected_after_a_recovery(mesh):
+    program = """
+with zmqnet.open(Rota, **place("charlie")) as rota:
+    assert rota.call(Rota.next) == 1
+    os.mkdir("saved")
+    rota.client.backup("saved/raft-Rota.backup")
+with zmqnet.open(Shop, **place("alpha")) as shop:
+    shop.client.backup("shop.backup")
+    shop.cluster.recover("shop.backup")
+    shop.call(Shop.sell)
+os.mkdir("mistaken")
+with raises(zmqnet.Error, match="mistaken"):
+    zmqnet.open_all(Shop, Rota, restore="mistaken", **place("alpha"))
+with zmqnet.open_all(Shop, Rota, restore="saved", **place("alpha")) as (shop, rota):
+    assert rota.call(Rota.next) == 2
 """
     passes(mesh, program)
 

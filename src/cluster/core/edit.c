@@ -415,14 +415,13 @@ static enum zn_edit_verdict check_executors(const struct judging *j, uint64_t le
 }
 
 /* Rule 11. */
-static enum zn_edit_verdict check_dormant_logs(const struct judging *j, uint64_t leaving,
-                                               uint64_t members)
+static enum zn_edit_verdict check_dormant_logs(const struct judging *j, uint64_t leaving)
 {
     const struct zn_cluster_view *view = j->view;
     for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++)
-        if ((log->dormant & leaving) && !(log->dormant & members) && !(log->members & members))
+        if ((log->dormant & leaving) && log->leader < 0)
             return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
-                          "%s is the last running machine with data of %s, which its program has "
+                          "%s has data of %s, which its program has "
                           "not opened. Open that service on all machines first. If it is no longer "
                           "needed, remove it there with `zmqnet remove`",
                           j->edit->name, log->name[0] ? log->name : "the unnamed log");
@@ -468,7 +467,7 @@ static enum zn_edit_verdict remove_machine(const struct judging *j)
     if (edit->is_stolen)
         return ZN_VERDICT_CHANGED;
     CHECK(check_executors(j, bit, members));
-    CHECK(check_dormant_logs(j, bit, members));
+    CHECK(check_dormant_logs(j, bit));
     return check_versions(j, bit);
 }
 

@@ -21,8 +21,8 @@
  *      cancelled, because the thief may have made them.
  *   9. The last running member that can execute a service must stay, unless its key is stolen.
  *  10. A revocation is done when every listed machine has stored it.
- *  11. A log that no program has opened does not move to new machines. So the last machine that has
- *      such a log must stay, unless its key is stolen.
+ *  11. A log that no program has opened neither moves to new machines nor changes its voters.
+ *      So a running machine that has such a log must stay, unless its key is stolen.
  */
 #ifndef ZN_CLUSTER_CORE_EDIT_H
 #define ZN_CLUSTER_CORE_EDIT_H

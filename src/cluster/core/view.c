@@ -74,15 +74,18 @@ const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const
 }
 
 static void read_configuration(struct zn_log_view *log, const struct zn_document *document,
-                               const json_t *members)
+                               json_t *members)
 {
     log->members = log->voters = 0;
-    for (size_t i = 0; i < document->machines_n; i++) {
-        const char *role = json_string_value(json_object_get(members, document->machines[i].name));
-        if (role)
-            log->members |= zn_machine_bit(i);
-        if (role && (strcmp(role, "member") == 0 || strcmp(role, "witness") == 0))
-            log->voters |= zn_machine_bit(i);
+    log->has_unlisted_voter = false;
+    for (void *at = json_object_iter(members); at; at = json_object_iter_next(members, at)) {
+        const char *role = json_string_value(json_object_iter_value(at));
+        int index = zn_document_find(document, json_object_iter_key(at));
+        uint64_t bit = role && index >= 0 ? zn_machine_bit((size_t)index) : 0;
+        bool votes = role && (strcmp(role, "member") == 0 || strcmp(role, "witness") == 0);
+        log->members |= bit;
+        log->voters |= votes ? bit : 0;
+        log->has_unlisted_voter |= votes && index < 0;
     }
 }
 
@@ -167,7 +170,8 @@ bool zn_view_has_leaders(const struct zn_cluster_view *view)
 
 /* Every majority of one or two voters contains each of them. The configuration that a survivor
  * knows may be uncommitted, so every machine counts that votes by the document, or that may have
- * voted before its removal. The others may already have continued without a leaving machine. */
+ * voted before its removal. The others may already have continued without a leaving machine. A
+ * log that was not open during a removal still has the removed machine as a voter. */
 bool zn_view_has_all_writes(const struct zn_document *document, const struct zn_log_view *log,
                             size_t self)
 {
@@ -177,7 +181,7 @@ bool zn_view_has_all_writes(const struct zn_document *document, const struct zn_
         if (zn_machine_is_leaving(&document->machines[i]))
             voters |= zn_machine_bit(i);
     return (log->voters & log->intact & members & zn_machine_bit(self)) != 0 &&
-           __builtin_popcountll(voters | members) <= 2;
+           __builtin_popcountll(voters | members) <= 2 && !log->has_unlisted_voter;
 }
 
 /* ---- news ---- */

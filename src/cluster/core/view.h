@@ -21,6 +21,7 @@ struct zn_log_view {
     int leader;    /* -1 if no machine that has answered leads */
     uint64_t term; /* 0 if the log has been bootstrapped at no machine that has answered */
     uint64_t members, voters; /* of the Raft configuration, in any role and with a vote */
+    bool has_unlisted_voter;  /* the configuration has a voter that the document lacks */
     bool is_committed;        /* the leader's configuration is committed */
     char program[ZN_NAME_MAX + 1];
     uint64_t version, data_version; /* in effect; `data_version` is 0 without the service core */

@@ -145,6 +145,30 @@ def test_a_name_that_is_taken_does_not_use_up_the_token():
         assert "the name alpha is taken" in cluster.refusal("bravo", "-n", "alpha", token=token)
         cluster.begin("bravo", "-n", "bravo", token=token)
         cluster.wait_members("alpha", "bravo")
+        assert not cluster.set_aside("bravo")
+
+
+def test_a_repeated_join_deletes_no_file_of_the_user():
+    with Cluster(2) as cluster:
+        cluster.create("alpha")
+        token = cluster.invite()
+        (cluster.dir / "bravo/log").mkdir(parents=True)
+        (cluster.dir / "bravo/log/notes.txt").write_text("mine")
+        assert "is taken" in cluster.refusal("bravo", "-n", "alpha", token=token)
+        cluster.begin("bravo", "-n", "bravo", token=token)
+        cluster.wait_members("alpha", "bravo")
+        assert [file.read_text() for file in cluster.dir.glob("bravo/*/notes.txt")] == ["mine"]
+
+
+def test_a_join_leaves_data_of_an_earlier_format_alone():
+    with Cluster(2) as cluster:
+        cluster.create("alpha")
+        token = cluster.invite()
+        (cluster.dir / "bravo/log").mkdir(parents=True)
+        (cluster.dir / "bravo/log/log-1").write_text("entries")
+        for _ in range(2):
+            assert "earlier storage format" in cluster.refusal("bravo", "-n", "bravo", token=token)
+        assert [path.name for path in (cluster.dir / "bravo").rglob("*")] == ["log", "log-1"]
 
 
 @pytest.mark.parametrize("role", ["observer", "witness", "none"])

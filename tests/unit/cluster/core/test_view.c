@@ -288,6 +288,14 @@ TEST(one_of_three_voters_may_lack_writes)
     assert_false(has_all_writes(0x7, 0) || has_all_writes(0x7, 2));
 }
 
+TEST(voters_that_were_removed_while_the_log_did_not_run_count)
+{
+    const struct zmqnet_raft_status log = healthy(); /* m0, m1 and m2 vote */
+    begin("d");
+    add_status(0, &log);
+    assert_false(zn_view_has_all_writes(&document, &view.logs[0], 0));
+}
+
 TEST(a_change_of_voters_that_the_survivor_may_have_missed_counts)
 {
     begin("ddd");
