@@ -9,8 +9,8 @@
  *   open.c        opens and closes a machine: its name, its port, and what a join has left to do
  *   server.c      in the loop: who may ask what, and the answers that need no waiting
  *   thread.c      the thread: takes requests, and does what is due
- *   recover.c     continues with this machine alone
  *   join.c        presents a token to another cluster
+ *   recover.c     continues with this machine alone
  *   changes.c     commits or forwards edits, takes second steps, and rotates the key
  *   sync.c        asks the other machines for documents and reports, and finds their addresses
  *   system_log.c  the log that orders the versions of the document
@@ -230,17 +230,6 @@ void zn_changes_rotate(struct zn_cluster *cluster, const json_t *request, struct
 /* Takes a second step, or continues a rotation. Returns whether either is still open. */
 bool zn_changes_continue(struct zn_cluster *cluster);
 
-/* ---- join.c ---- */
-
-/* Chooses where the machine listens on the network, if neither an option nor the state says so. */
-const char *zn_join_default_host(const struct zn_token *token);
-bool zn_join_port_is_taken(const char *host, uint16_t port);
-/* Returns the address at which a machine's own clients reach it. */
-void zn_join_own_address(const char *listen_host, uint16_t port, char address[ZN_ENDPOINT_MAX + 1]);
-/* Returns 0, or an error of zmqnet_cluster_join(). */
-int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char *name,
-            bool sets_aside, uint64_t until_us, struct zmqnet_diag *diag);
-
 /* ---- recover.c ---- */
 
 /* Serves zmqnet_cluster_recover(). `backup` may be NULL. */
@@ -253,6 +242,17 @@ void zn_recover_finish(struct zn_cluster *cluster);
     "The last recovery has data of %s, which the program has not opened. Run a release that has "  \
     "this service. If the data is no longer needed, delete its backup in the "                     \
     "subdirectory " ZN_RECOVERY_DIR
+
+/* ---- join.c ---- */
+
+/* Chooses where the machine listens on the network, if neither an option nor the state says so. */
+const char *zn_join_default_host(const struct zn_token *token);
+bool zn_join_port_is_taken(const char *host, uint16_t port);
+/* Returns the address at which a machine's own clients reach it. */
+void zn_join_own_address(const char *listen_host, uint16_t port, char address[ZN_ENDPOINT_MAX + 1]);
+/* Returns 0, or an error of zmqnet_cluster_join(). */
+int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char *name,
+            bool sets_aside, uint64_t until_us, struct zmqnet_diag *diag);
 
 /* ---- thread.c ---- */
 

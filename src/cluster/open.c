@@ -32,7 +32,7 @@ struct opening {
 /* ---- the functions of struct zn_manager ---- */
 
 /* The option `restore` was meant for the data that a join or a recovery has since set aside. A
- * restored log would compete with the cluster's log. A machine without a role never begins a log. */
+ * restored log would compete with the cluster's log. A machine without a role begins no log. */
 static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
 {
     static const uint8_t never[ZN_KEY_BYTES];
