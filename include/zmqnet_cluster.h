@@ -23,7 +23,8 @@
  * ZMQNET_ECONFIG     `dir` does not exist, or its replica uses a peers file
  * ZMQNET_ESECURITY   this user may not write to `dir`
  * ZMQNET_ENEVERSENT  no replica is running in `dir`
- * ZMQNET_ESTATE      the machine has not joined, has left, or does not listen on the network
+ * ZMQNET_ESTATE      the machine has not joined, has left, or does not listen on the network. Or
+ *                    the last recovery has data of a log that the program has not opened
  * ZMQNET_ENOQUORUM   too few machines are running for this change. Nothing was changed
  * ZMQNET_EUNKNOWN    the operation did not finish in time. It may still finish. Repeating it is
  *                    safe, unless its own comment says otherwise
@@ -179,7 +180,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_wait(const char *dir, uint32_t time
  * Errors:
  * ZMQNET_ENOPEER    the cluster has no such machine
  * ZMQNET_ENOQUORUM  no majority would remain. Use zmqnet_cluster_recover()
- * ZMQNET_ESTATE     it is the last member, or the last running member that can execute a service */
+ * ZMQNET_ESTATE     it is the last member, or the last running member that can execute a service.
+ *                   Or that machine has data of a log that no program has opened */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_remove(const char *dir, const char *name,
                                                     bool is_stolen, uint32_t timeout_ms,
                                                     struct zmqnet_diag *diag);

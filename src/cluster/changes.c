@@ -78,8 +78,8 @@ static enum zn_edit_verdict refresh(struct zn_cluster *cluster, struct zmqnet_di
         return wait_because(diag, "this machine has just left the cluster");
     if (!cluster->is_installed && zn_cluster_install(cluster, diag) != 0)
         return ZN_VERDICT_BLOCKED;
-    if (cluster->unrestored[0]) {
-        zn_error_set(diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored);
+    if (cluster->unrestored.text[0]) {
+        zn_error_set(diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
         return ZN_VERDICT_REFUSED;
     }
     if (cluster->state.restores)

@@ -130,16 +130,15 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                                       : "Wait until the join or the recovery has ended");
         return ZMQNET_PROBLEM_NOT_SERVING;
     }
-    if (cluster->unrestored[0]) {
-        snprintf(text, size, ZN_UNRESTORED_FORMAT, cluster->unrestored);
+    if (cluster->unrestored.text[0]) {
+        snprintf(text, size, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
         return ZMQNET_PROBLEM_CHANGE_BLOCKED;
     }
     if (cluster->sibling[0]) {
         snprintf(text, size,
                  "%s continues without this machine, and serves other data. Choose the side to "
-                 "keep. Shrink "
-                 "the other side to one machine. Then let all of its machines join the side that "
-                 "you keep, and set their data aside",
+                 "keep. Shrink the other side to one machine. Then let all of its machines join "
+                 "the side that you keep, and set their data aside",
                  cluster->sibling);
         return ZMQNET_PROBLEM_SPLIT_CLUSTER;
     }

@@ -122,7 +122,7 @@ struct zn_cluster {
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
-    char unrestored[ZN_NAME_MAX + 1]; /* a log of the last recovery that is not open; or "" */
+    struct zn_name_phrase unrestored; /* a log of the last recovery that is not open; or "" */
 };
 
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat

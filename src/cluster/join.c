@@ -141,7 +141,7 @@ static int check_closed_logs(const struct joining *j, const struct inventory *in
                         "this machine may have data in %s, which the program has not opened. To "
                         "join anyway, and to keep that data in another directory, set the option "
                         "`set_aside`",
-                        closed.at[0][0] ? closed.at[0] : "the unnamed log");
+                        zn_name_phrase("log", closed.at[0]).text);
 }
 
 /* Returns 0, or the code of `diag`. */
@@ -421,8 +421,8 @@ static int check_standing(const struct joining *j)
     if (memcmp(state->used_invitation, j->invitation->public_key, ZN_KEY_BYTES) == 0)
         return 1;
     zn_recover_finish(cluster);
-    if (cluster->unrestored[0])
-        return zn_error_set(j->diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored);
+    if (cluster->unrestored.text[0])
+        return zn_error_set(j->diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
     if (state->document.machines_n > 1)
         return zn_error_set(j->diag, ZMQNET_ESTATE,
                             "this machine already belongs to a cluster of %zu machines. Remove it "

@@ -31,16 +31,20 @@ struct opening {
 
 /* ---- the functions of struct zn_manager ---- */
 
+static bool has_used_a_token(const struct zn_machine_state *state)
+{
+    static const uint8_t never[ZN_KEY_BYTES];
+    return memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0;
+}
+
 /* The option `restore` was meant for the data that a join or a recovery has since set aside. A
  * restored log would compete with the cluster's log. A machine without a role begins no log. */
 static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
 {
-    static const uint8_t never[ZN_KEY_BYTES];
     struct zn_machine_state *state = &cluster->state;
     if (state->standing == ZN_UNJOINED || zn_state_self(state)->phase == ZN_MACHINE_JOINING)
         return true;
-    bool was_replaced = memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0 ||
-                        state->document.lineage.epochs_n > 1;
+    bool was_replaced = has_used_a_token(state) || state->document.lineage.epochs_n > 1;
     size_t self = (size_t)zn_document_find(&state->document, state->name);
     if (was_replaced && zn_document_role(&state->document, self) == ZMQNET_ROLE_NONE)
         return true;
@@ -375,7 +379,6 @@ static int follow_name(struct opening *o)
 
 static void drop_token_if_ignored(struct zn_cluster *cluster)
 {
-    static const uint8_t never[ZN_KEY_BYTES];
     const struct zn_machine_state *state = &cluster->state;
     struct zn_token *token = cluster->first_join.token;
     uint8_t invitation[ZN_KEY_BYTES];
@@ -388,8 +391,7 @@ static void drop_token_if_ignored(struct zn_cluster *cluster)
     bool has_invited =
         document->lineage.cluster_id == token->cluster_id &&
         (document->retired_n > 0 || zn_document_find_invitation(document, invitation) >= 0);
-    bool has_joined = memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0 ||
-                      document->machines_n > 1 || has_invited;
+    bool has_joined = has_used_a_token(state) || document->machines_n > 1 || has_invited;
     if (state->standing == ZN_JOINED
             ? !has_joined
             : memcmp(state->used_invitation, invitation, ZN_KEY_BYTES) != 0)

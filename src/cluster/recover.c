@@ -313,11 +313,11 @@ static int check_all_are_open(const struct recovering *r)
                         "the recovery would therefore lose. Nothing was changed. Recover from a "
                         "program that opens all services. If that service is no longer needed, "
                         "remove it with `zmqnet remove`",
-                        closed.at[0][0] ? closed.at[0] : "the unnamed log");
+                        zn_name_phrase("log", closed.at[0]).text);
 }
 
-/* A new log needs the consent of every member. So a log that this member has never started has no
- * data anywhere. That is the case for a service that the latest release has added. */
+/* Returns whether the log has no data anywhere, like a service that the latest release has added.
+ * A log begins only with the consent of every member, so one member can tell that. */
 static bool is_new(const struct recovering *r, size_t log)
 {
     struct zn_cluster *cluster = r->cluster;
@@ -339,7 +339,7 @@ static int use_all_survivors(struct recovering *r)
     for (size_t i = 0; i < r->logs_n; i++) {
         if (r->has_source[i])
             continue;
-        /* If all logs seem to be new, the machine has more probably lost its data. */
+        /* If all logs seem to be new, the machine has probably lost its data. */
         if (!has_any_source)
             return zn_error_set(r->diag, ZMQNET_ECONFIG,
                                 "no running machine has the data of %s. Nothing was changed. Pass "
@@ -407,8 +407,7 @@ static void drop_other_machines(struct recovering *r)
     else
         say(r,
             "These machines were dropped: %s. Each stops serving when it reaches this machine, and "
-            "then "
-            "needs a new token.%s If machines were reverted to snapshots, repeat your latest "
+            "then needs a new token.%s If machines were reverted to snapshots, repeat your latest "
             "revocations.",
             names,
             are_majority ? " Until then, they may keep serving the old data among themselves."
@@ -442,8 +441,8 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
         .cluster = cluster, .backup = backup, .until_us = until_us, .diag = &answer->diag};
     zn_recover_finish(cluster);
     int rc = 0;
-    if (cluster->unrestored[0])
-        rc = zn_error_set(r.diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored);
+    if (cluster->unrestored.text[0])
+        rc = zn_error_set(r.diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
     else if (cluster->state.restores || !zn_cluster_in_loop(cluster, list_logs, &r))
         rc = zn_error_set(r.diag, ZMQNET_ESTATE, "the last recovery has not finished yet");
     if (rc == 0)
@@ -494,9 +493,9 @@ void zn_recover_finish(struct zn_cluster *cluster)
         return;
     for (size_t i = 0; i < progress.open.n; i++)
         zn_log_names_erase(&closed, progress.open.at[i]);
-    cluster->unrestored[0] = '\0';
+    cluster->unrestored.text[0] = '\0';
     if (closed.n > 0)
-        stpcpy(cluster->unrestored, closed.at[0][0] ? closed.at[0] : "the unnamed log");
+        cluster->unrestored = zn_name_phrase("log", closed.at[0]);
     if (!progress.are_restored)
         return;
     /* A log that has started ignores a missing backup, so the order does not matter to a crash. */

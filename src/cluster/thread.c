@@ -353,8 +353,8 @@ static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule,
     if (is_active(cluster) && cluster->is_reachable)
         next_us = tend_cluster(cluster, schedule, wants_sync);
     if (is_active(cluster) && cluster->state.restores)
-        next_us = earlier(next_us,
-                          zn_clock_us() + (cluster->unrestored[0] ? SYNC_AGAIN_US : ZN_REPEAT_US));
+        next_us = earlier(
+            next_us, zn_clock_us() + (cluster->unrestored.text[0] ? SYNC_AGAIN_US : ZN_REPEAT_US));
     if (!cluster->is_installed)
         next_us = earlier(next_us, zn_clock_us() + SYNC_AGAIN_US);
     zn_cluster_publish(cluster);

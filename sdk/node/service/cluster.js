@@ -5,7 +5,7 @@ import { Operations, noCluster, operate } from "../cluster.js";
 import { STATUS, errorOf } from "../errors.js";
 
 const TIMEOUT_MS = 30000; // ZMQNET_CLUSTER_TIMEOUT_MS
-const START_FACTOR = 20;
+const START_FACTOR = 20; // the next start may take this many times as long as the recovery
 const SLICE_MS = 1000; // of a wait, after which it notices a close()
 
 export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
@@ -17,7 +17,7 @@ export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
         if (host.isClosed) throw errorOf(STATUS.ECLOSED, "the service is closed");
         await host.awaitStart(timeout);
         const result = await operate(operation, { ...values, dataDir });
-        // The start takes longer the more data was copied. It never ends if a migration fails.
+        // The start takes longer the more data was copied. A failed migration prevents it.
         if (deadline === Infinity)
             deadline = since + TIMEOUT_MS + START_FACTOR * (performance.now() - since);
         if (operation === "join") await awaitServing(host, dataDir, deadline, "has joined");

@@ -76,6 +76,7 @@ def passes(mesh, program):
     proc = python.start(mesh, PREAMBLE + program, *addresses)
     assert proc.wait(90) == 0, proc.err.text()
     assert "Exception ignored" not in proc.err.text()
+    return proc
 
 
 # ---- Replica ----
@@ -237,10 +238,10 @@ def test_a_service_that_is_not_open_is_neither_set_aside_nor_lost(mesh):
 with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
     assert rota.call(Rota.next) == 1
 with zmqnet.open(Shop, **place("bravo")) as other, zmqnet.open(Shop, **place("alpha")) as shop:
-    with raises(zmqnet.HasData, match="Rota, which the program has not opened"):
+    with raises(zmqnet.HasData, match='"Rota", which the program has not opened'):
         shop.cluster.join(other.cluster.invite())
     other.client.backup("shop.backup")
-    with raises(zmqnet.Error, match="Rota, which this program has not opened"):
+    with raises(zmqnet.Error, match='"Rota", which this program has not opened'):
         shop.cluster.recover("shop.backup")
 with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
     assert rota.call(Rota.next) == 2
@@ -300,14 +301,14 @@ with Replica(Cluster("alpha"), "alpha", create=True) as replica:
     passes(mesh, program)
 
 
-def test_the_last_machine_with_the_data_of_a_closed_service_cannot_be_removed(mesh):
+def test_a_running_machine_with_the_data_of_a_closed_service_cannot_be_removed(mesh):
     program = """
 with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
     assert rota.call(Rota.next) == 1
 with zmqnet.open(Shop, **place("alpha")) as shop:
     with zmqnet.open(Shop, join=shop.cluster.invite(), **place("bravo")) as other:
         other.cluster.wait()
-        with raises(zmqnet.Error, match="alpha has data of Rota"):
+        with raises(zmqnet.Error, match='alpha has data of the log "Rota"'):
             other.cluster.remove("alpha")
         shop.cluster.remove("bravo")
 """
@@ -329,7 +330,7 @@ with zmqnet.open(Shop, **place("bravo")) as other, zmqnet.open(Shop, **place("al
     until(lambda: not os.path.exists("alpha/recovery/raft-Shop.backup"))
     assert os.path.exists("alpha/recovery/raft-Rota.backup")
     until(lambda: any("Rota" in problem.remedy for problem in shop.health().problems))
-    with raises(zmqnet.Error, match="Rota, which the program has not opened"):
+    with raises(zmqnet.Error, match='"Rota", which the program has not opened'):
         shop.cluster.join(other.cluster.invite(), set_aside=True)
 with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
     assert (shop.call(Shop.sell), rota.call(Rota.next)) == (3, 2)
@@ -353,7 +354,7 @@ with zmqnet.open(Shop, restore="old.backup", wait=False, **place("bravo")) as ot
 with zmqnet.open(Shop, restore="old.backup", **place("bravo")) as other:
     assert other.call(Shop.sell) == 3
 """
-    passes(mesh, program)
+    assert passes(mesh, program).err.matching("cluster.restore_ignored")
 
 
 def test_the_option_restore_can_be_corrected_after_a_recovery(mesh):

@@ -16,9 +16,9 @@ KEY_ADVICE = (
 )
 ADVICE = {
     **{cause_text(cause): KEY_ADVICE for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT)},
-    cause_text(
-        lib.CAUSE_NO_RIGHT
-    ): 'Use a key whose "may" in the peers file, or whose grant, allows this call',
+    cause_text(lib.CAUSE_NO_RIGHT): (
+        'Use a key whose "may" in the peers file, or whose grant, allows this call'
+    ),
     cause_text(lib.CAUSE_LEGACY): (
         "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out"
     ),

@@ -421,10 +421,10 @@ static enum zn_edit_verdict check_dormant_logs(const struct judging *j, uint64_t
     for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++)
         if ((log->dormant & leaving) && log->leader < 0)
             return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
-                          "%s has data of %s, which its program has "
-                          "not opened. Open that service on all machines first. If it is no longer "
-                          "needed, remove it there with `zmqnet remove`",
-                          j->edit->name, log->name[0] ? log->name : "the unnamed log");
+                          "%s has data of %s, which its program has not opened. Open that service "
+                          "on all machines first. If the service is no longer needed, remove it at "
+                          "that machine with `zmqnet remove`",
+                          j->edit->name, zn_name_phrase("log", log->name).text);
     return ZN_VERDICT_CHANGED;
 }
 

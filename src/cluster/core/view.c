@@ -195,7 +195,7 @@ enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_line
     switch (kinship) {
     case ZN_KIN_NEWER: return ZN_NEWS_REMOVED;
     case ZN_KIN_DESCENDANT: return ZN_NEWS_SUPERSEDED;
-    case ZN_KIN_ANCESTOR: /* it had removed us before we recovered, so it will never dial us */
+    case ZN_KIN_ANCESTOR: /* the other machine had removed this one before the recovery */
     case ZN_KIN_SIBLING: return ZN_NEWS_SPLIT;
     default: return ZN_NEWS_NONE;
     }

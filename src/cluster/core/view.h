@@ -44,7 +44,7 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
  * make its request too long. */
 void zn_view_shorten_reports(json_t *reports);
 
-/* The same for a log that is on the disk, but is not open. */
+/* Returns the report about a stored log that is not open, or NULL if memory is short. */
 json_t *zn_view_write_dormant(const char *log);
 
 /* Adds what a machine has answered: its lineage, and the array of its reports. */

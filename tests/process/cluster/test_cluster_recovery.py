@@ -82,7 +82,7 @@ def test_the_data_of_a_fenced_machine_and_data_that_was_set_aside_can_be_saved()
         done = cluster.at(directory, "backup", "--survivors", f"{directory}.backup")
         assert done.code == 0, done
         query = "--backup", f"{directory}.backup", "--json", "SELECT value FROM records"
-        return cluster.run_at("alpha", env.ZMQNET, "sql", *query).out
+        return cluster.run_at("alpha", env.ZMQNET, "sql", *query).jsons[0]["row"]
 
     with Counters(2) as cluster:
         cluster.form(2)
@@ -92,7 +92,7 @@ def test_the_data_of_a_fenced_machine_and_data_that_was_set_aside_can_be_saved()
         assert cluster.count() == 8
         cluster.launch("bravo")
         wait_fenced(cluster, "bravo")
-        assert "7" in save("bravo")
+        assert save("bravo") == {"value": "7"}
 
         [previous] = cluster.set_aside("alpha")
         shutil.copytree(previous, cluster.dir / "old/log", ignore=sockets)
@@ -101,7 +101,7 @@ def test_the_data_of_a_fenced_machine_and_data_that_was_set_aside_can_be_saved()
         variables = {"ZMQNET_DATA": "old", "ZMQNET_NAME": "alpha", "ZMQNET_PEERS": "old.json"}
         cluster.spawn(env.BUILD / "service-counter", extra_env=variables)
         wait_until(lambda: cluster.at("old", "status", "--json").json.get("health"), 30, "it runs")
-        assert "7" in save("old")
+        assert save("old") == {"value": "7"}
 
 
 def test_two_recoveries_report_each_other_and_fence_nobody():

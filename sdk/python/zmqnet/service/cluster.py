@@ -12,7 +12,7 @@ from ..results import Error, NeverSent, Path, Unknown, to_ms
 from .host import Host
 
 WAIT_SECONDS_MIN = 0.1
-START_FACTOR = 20
+START_FACTOR = 20  # the start after a recovery may take this many times as long as the recovery
 
 
 class ServiceCluster(Cluster):
@@ -46,7 +46,7 @@ class ServiceCluster(Cluster):
     def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
         since = time.monotonic()
         recovery = super().recover(backup, timeout=timeout)
-        # The start takes longer the more data was copied. It never ends if a migration fails.
+        # The start takes longer the more data was copied. A failed migration prevents it.
         limit = lib.CLUSTER_TIMEOUT_MS / 1000 + START_FACTOR * (time.monotonic() - since)
         self._await_service(
             f"this machine has recovered ({recovery.text})", since, timeout or limit

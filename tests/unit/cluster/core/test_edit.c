@@ -852,14 +852,14 @@ TEST(a_member_with_a_log_that_does_not_run_stays_unless_it_is_stolen)
     begin("ddd");
     struct zn_log_view *closed = &view.logs[view.logs_n++];
     *closed = (struct zn_log_view){.name = "rota", .leader = -1, .dormant = BIT(0)};
-    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "m0 has data of rota");
+    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "m0 has data of the log \"rota\"");
     assert_changes(remove_stolen("m0"));
 
     begin("ddd");
     closed = &view.logs[view.logs_n++];
     *closed = (struct zn_log_view){.name = "rota", .leader = -1, .dormant = BIT(0) | BIT(1)};
     /* m1 may lack writes that m0 and m2 have acknowledged. */
-    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "m0 has data of rota");
+    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "m0 has data of the log \"rota\"");
 
     *closed = view.logs[0];
     closed->leader = 1;
