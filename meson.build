@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 project('zmqnet', 'c',
-  version: '0.5.0-dev',
+  version: '0.5.0',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: [

@@ -76,7 +76,7 @@ extern "C" {
 #define ZMQNET_PRIVATE(member) private_##member
 #endif
 
-#define ZMQNET_VERSION "0.5.0-dev"
+#define ZMQNET_VERSION "0.5.0"
 
 /* ---- errors ------------------------------------------------------------------------------- */
 

@@ -16,16 +16,16 @@
     ((offsetof(type, member) + sizeof((type *)0)->member + _Alignof(size_t) - 1) &                 \
      ~(_Alignof(size_t) - 1))
 
-/* The size of each public struct in release 0.4. The functions of the symbol version ZMQNET_0.4
+/* The size of each public struct in release 0.5. The functions of the symbol version ZMQNET_0.5
  * assume this size if the caller leaves the struct's `size` member 0. */
-#define ZN_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_options, local_replica)
-#define ZN_CHANNEL_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_channel_options, arg)
-#define ZN_CALLBACKS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_callbacks, arg)
-#define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
-#define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, backups)
-#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, authority)
-#define ZN_SERVICE_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service_options, set_aside)
-#define ZN_CLUSTER_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_cluster_options, arg)
+#define ZN_OPTIONS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_options, local_replica)
+#define ZN_CHANNEL_OPTIONS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_channel_options, arg)
+#define ZN_CALLBACKS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_callbacks, arg)
+#define ZN_CALL_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
+#define ZN_RAFT_OPTIONS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_raft_options, backups)
+#define ZN_RAFT_CALL_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_raft_call, authority)
+#define ZN_SERVICE_OPTIONS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_service_options, set_aside)
+#define ZN_CLUSTER_OPTIONS_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_cluster_options, arg)
 
 /* The text of the diagnostic for an invalid struct. It follows the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option requires a newer version of the library"

@@ -134,7 +134,7 @@ else:
         return value
 
 
-__version__ = "0.5.0.dev0"
+__version__ = "0.5.0"
 
 __all__ = [
     "AsyncCluster",

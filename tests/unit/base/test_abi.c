@@ -64,10 +64,10 @@ TEST(results_are_cut_or_padded)
 /* Otherwise the library would ignore a new member. CONTRIBUTING.md says what to do. */
 TEST(the_latest_sizes_cover_the_structs)
 {
-    assert_int_equal(ZN_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_options));
-    assert_int_equal(ZN_CHANNEL_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_channel_options));
-    assert_int_equal(ZN_CALLBACKS_SIZE_0_4, sizeof(struct zmqnet_callbacks));
-    assert_int_equal(ZN_CALL_SIZE_0_4, sizeof(struct zmqnet_call));
-    assert_int_equal(ZN_RAFT_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_raft_options));
-    assert_int_equal(ZN_RAFT_CALL_SIZE_0_4, sizeof(struct zmqnet_raft_call));
+    assert_int_equal(ZN_OPTIONS_SIZE_0_5, sizeof(struct zmqnet_options));
+    assert_int_equal(ZN_CHANNEL_OPTIONS_SIZE_0_5, sizeof(struct zmqnet_channel_options));
+    assert_int_equal(ZN_CALLBACKS_SIZE_0_5, sizeof(struct zmqnet_callbacks));
+    assert_int_equal(ZN_CALL_SIZE_0_5, sizeof(struct zmqnet_call));
+    assert_int_equal(ZN_RAFT_OPTIONS_SIZE_0_5, sizeof(struct zmqnet_raft_options));
+    assert_int_equal(ZN_RAFT_CALL_SIZE_0_5, sizeof(struct zmqnet_raft_call));
 }
