@@ -150,7 +150,7 @@ def test_an_alert_fires_in_time_and_no_sooner(name, tmp_path):
 @pytest.mark.limit(90)
 def test_prometheus_accepts_the_guide_and_the_rules(tmp_path):
     [config] = re.findall(
-        r"```yaml\n(.*?)```", (env.ROOT / "docs/guides/deploy.md").read_text(), re.S
+        r"```yaml\n(.*?)```", (env.ROOT / "docs/guides/monitoring.md").read_text(), re.S
     )
     (tmp_path / "prometheus.yml").write_text(config)
     (tmp_path / "http.token").touch()

@@ -167,30 +167,45 @@ def test_the_guide_to_watching_works(reader):
         reader.follow("guides/watch.md")
 
 
+MANAGED, PEERS_FILE = "A managed cluster", "With a peers file"
+
+
+def start_sandbox(reader, kind):
+    reader.follow("guides/sandbox.md", "", kind)
+
+
 @pytest.mark.parametrize(
-    "guide",
+    "guide, kind, sections",
     [
-        "corruption",
-        "network",
-        "replace",
-        "backup",
-        "keys",
-        "members",
+        ("backup", MANAGED, ["Back up", "Restore"]),
+        ("backup", PEERS_FILE, ["Back up", "Restore with a peers file"]),
+        ("corruption", MANAGED, []),
+        ("keys", MANAGED, ["In a managed cluster"]),
+        ("keys", PEERS_FILE, ["With a peers file"]),
+        ("members", MANAGED, ["In a managed cluster", "Two machines and a witness"]),
+        ("members", PEERS_FILE, ["With a peers file"]),
+        ("network", MANAGED, []),
+        ("network", PEERS_FILE, []),
+        ("replace", MANAGED, ["In a managed cluster"]),
+        ("replace", PEERS_FILE, ["With a peers file"]),
     ],
 )
-def test_a_guide_works_in_the_sandbox(reader, guide):
+def test_a_guide_works_in_the_sandbox(reader, guide, kind, sections):
     with reader:
-        reader.follow("guides/sandbox.md")
-        reader.follow(f"guides/{guide}.md")
+        start_sandbox(reader, kind)
+        reader.follow(f"guides/{guide}.md", *sections)
 
 
-def test_the_rolling_restart_restarts_each_replica_once(reader):
+@pytest.mark.parametrize("kind", [MANAGED, PEERS_FILE])
+def test_the_rolling_restart_restarts_each_replica_once(reader, kind):
     with reader:
-        reader.follow("guides/sandbox.md")
+        start_sandbox(reader, kind)
         reader.follow("guides/upgrades.md", "A rolling restart")
-        assert reader.run("grep -c ^ready *.log") == (
-            0,
-            "alpha.log:2\nbravo.log:2\ncharlie.log:2\n",
+        wait_until(
+            lambda: reader.run("grep -c ^ready *.log")
+            == (0, "alpha.log:2\nbravo.log:2\ncharlie.log:2\n"),
+            30,
+            "a second `ready` line of each replica",
         )
 
 
@@ -227,7 +242,7 @@ def test_the_guide_to_leader_jobs_works(reader):
 
 def test_monitoring_names_metrics_that_exist(reader):
     with reader:
-        reader.follow("guides/sandbox.md")
+        start_sandbox(reader, MANAGED)
         reader.follow("guides/monitoring.md")
         _, metrics = reader.run(
             reader.with_ports('curl -su ":$(cat http.token)" localhost:8080/metrics')
@@ -372,16 +387,26 @@ def _hosts():
 
 
 @pytest.mark.needs("network namespaces")
-def test_the_guide_to_two_hosts_works(environment, hosts, tmp_path):
+@pytest.mark.parametrize(
+    "at_first, copied, at_second",
+    [
+        ("Create the cluster", ["join.token"], "Join the second host"),
+        (
+            "With a peers file",
+            ["peers.json", "keys/bravo.key", "keys/client.key"],
+            "The second host with a peers file",
+        ),
+    ],
+)
+def test_the_guide_to_two_hosts_works(environment, hosts, tmp_path, at_first, copied, at_second):
     with Reader(tmp_path / "first", environment, hosts[0]) as first, Reader(
         tmp_path / "second", environment, hosts[1]
     ) as second:
-        first.follow("guides/hosts.md", "On the first host")
+        first.follow("guides/hosts.md", at_first)
         (second.dir / "keys").mkdir()
-        for path in ("peers.json", "keys/bravo.key", "http.token"):
+        for path in copied:
             shutil.copy(first.dir / path, second.dir / path)
-        second.follow("guides/hosts.md", "On the second host")
-        first.follow("guides/hosts.md", "Try it")
+        second.follow("guides/hosts.md", at_second)
 
 
 def test_every_page_with_code_has_a_test():
