@@ -68,6 +68,7 @@ bench:  ## zmqnet beside plain libzmq, and its log beside dragonboat, etcd and o
 	@$(MAKE) --no-print-directory built release
 	@$(call build_in,$(RELEASE),$(EXTENSION))
 	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
+	@scripts/generate/readme-figures
 
 far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
 	@$(MAKE) --no-print-directory built release

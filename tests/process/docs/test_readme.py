@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""The README works to the letter, except for the port numbers. So do the commands of the legacy program's."""
+"""The README works to the letter, except for the port numbers. So do the commands of the legacy program's.
+
+tests/install/test_readme_counters.py follows the sections that need the installed library."""
 
 import json
 import os
 import re
 import shlex
+import sys
 
 import pytest
 
@@ -62,8 +65,7 @@ def test_the_session_in_four_terminals_works_as_shown():
 
 
 def test_the_receipts_before_and_after_a_kill_are_as_shown():
-    before, kill, after = _session("kill")
-    assert kill == ("kill -9 $charlie", "")
+    before, (after,) = _session(" serve ")[-1], _session("never sent")
     with Mesh(host="localhost") as mesh:
         mesh.linked()
         _send(mesh, *before)
@@ -71,14 +73,21 @@ def test_the_receipts_before_and_after_a_kill_are_as_shown():
         _send(mesh, *after)
 
 
-@python.unsanitized
-def test_the_counter_survives_kills():
-    program = re.search(r"```python\n(.*?)```", README, re.S)[1]
+def test_the_figures_are_those_of_the_benchmarks():
+    checked = run(sys.executable, env.ROOT / "scripts/generate/readme-figures", "--check")
+    assert checked.code == 0, checked
 
-    def add(replica, number):
+
+@python.unsanitized
+def test_the_counter_in_python_survives_kills():
+    # The last line of the program makes the call. Here it runs once for each line of input.
+    *opening, call = re.search(r"```python\n(.*?)```", README, re.S)[1].splitlines()
+    program = "\n".join(["import sys", *opening, "    for _ in sys.stdin:", f"    {call}"])
+
+    def count(replica):
         printed = len(replica.out.all())
-        replica.write(f"{number}\n")
-        wait_until(lambda: len(replica.out.all()) > printed, 20, "the total")
+        replica.write("\n")
+        wait_until(lambda: len(replica.out.all()) > printed, 20, "the count")
         return int(replica.out.all()[-1])
 
     def start():
@@ -90,17 +99,17 @@ def test_the_counter_survives_kills():
         return replicas
 
     with Mesh(run=0) as mesh:
-        for total in 4, 8:
+        for expected in 1, 2:
             with python.start(mesh, program) as alone:
-                assert add(alone, 4) == total
+                assert count(alone) == expected
         alpha, bravo, charlie = start()
-        assert (add(alpha, 5), add(bravo, 2)) == (5, 7)
+        assert (count(alpha), count(bravo)) == (1, 2)
         alpha.kill()
-        assert add(charlie, 3) == 10
+        assert count(charlie) == 3
         bravo.kill()
         charlie.kill()
         alpha, _, _ = start()
-        assert add(alpha, 1) == 11
+        assert count(alpha) == 4
 
 
 def test_a_variable_names_the_peers_file():
