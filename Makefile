@@ -24,7 +24,7 @@ absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 link_extension = ln -sf "$(call absolute,$(BUILD))/$(EXTENSION)" sdk/python/zmqnet/
 
 .PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim soak sim-cores sim-mutants faults fuzz model analyse cov \
-        platforms tidy format docs wheel npm dist deb image record install clean help bootstrap
+        platforms tidy format docs wheel npm dist deb image record record-release install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
 	@$(NINJA) -C $(BUILD) $(NINJAFLAGS)
@@ -150,8 +150,10 @@ record: bootstrap built  ## wire, files and API as they are now become what a re
 	@scripts/generate/status-fields
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
-	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q sdk/tests/test_recorded.py
 	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
+
+record-release: bootstrap built  ## data directories and backups of this release, which all later releases must open
+	@.venv/bin/python -B scripts/generate/release-data
 
 install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are honoured
 	@echo "$(call absolute,$(prefix))" | cmp -s - $(RELEASE)/prefix || { \
@@ -166,7 +168,7 @@ clean:  ## remove everything that was built
 	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-cov-sim build-fuzz build-platforms
 
 help:  ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-14s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 bootstrap:
 	@scripts/bootstrap

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from support import env
+from support import env, recorded
 from support.mesh import Mesh
 from support.proc import run
 from support.smoke import smoke
@@ -24,8 +24,7 @@ def test_the_replicated_log_passes_the_smoke_test():
 
 
 def test_a_backup_is_queried_with_sql(tmp_path):
-    archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
-    assert run("tar", "xf", archive, "--no-same-owner", "node.backup", cwd=tmp_path).code == 0
+    recorded.unpack("0.4.0", tmp_path, "node.backup")
     query = "SELECT max(deadline), sum(priority * 0.1) FROM jobs"
     done = run(*COMMAND, "sql", "--backup", "node.backup", query, cwd=tmp_path)
     if env.option("sqlite") == "disabled":

@@ -81,6 +81,7 @@ class Mesh:
         self.path.write_text(peers_text(self.port, host))
         if keyed:
             self.make_keys()
+        self.environment = {}  # of every process that spawn() starts
         self.procs = {}
         self.kills = collections.Counter()
         self._incarnations = collections.defaultdict(list)
@@ -115,6 +116,7 @@ class Mesh:
     def spawn(self, *argv, **kwargs):
         """Start any process; the mesh prints its output after a failure, and kills it at the end."""
         kwargs.setdefault("cwd", self.dir)
+        kwargs["extra_env"] = self.environment | (kwargs.get("extra_env") or {})
         proc = Proc(argv, **kwargs)
         self._all.append(proc)
         return proc

@@ -9,7 +9,7 @@ import sys
 import pytest
 from test_python_service import HEAD, Program, is_healthy, replica, three
 
-from support import env, proc, python
+from support import proc, python, recorded
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -284,9 +284,7 @@ class Shop:
         return self.by_title.first(title).price
 """
     with Mesh(run=0) as mesh:
-        archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
-        command = "tar", "xf", archive, "--no-same-owner", "python.backup"
-        assert proc.run(*command, cwd=mesh.dir, seconds=60).code == 0
+        recorded.unpack("0.4.0", mesh.dir, "python.backup")
         restored = Program(
             mesh, source, "program='Jobs', restore='python.backup', restore_as_copy=True"
         )

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
-// The service whose backup is in tests/recorded/backups-0.4.0.tar.xz.
+// The service of recorded_jobs.py, whose data is in tests/recorded.
 
 import { existsSync } from "node:fs";
 import * as zmqnet from "zmqnet";
 
+const VERSION = Number(process.env.JOBS_VERSION);
+
 function obey(name) {
+    if (existsSync(`${name}.crashes`)) process.kill(process.pid, "SIGKILL");
     if (existsSync(`${name}.fails`)) throw new Error("out of order");
     if (existsSync(`${name}.hangs`)) return new Promise(() => {});
 }
@@ -14,7 +17,7 @@ async function run({ name }, task) {
     await task.service.ring({ name });
 }
 
-await zmqnet.open(
+const service = await zmqnet.open(
     zmqnet.service({
         name: "Jobs",
         state() {
@@ -28,10 +31,12 @@ await zmqnet.open(
             };
         },
         migrations: {
-            2(data) {
-                data.fields.set("lastId", data.fields.get("lastId") + 100);
-            },
-            ...(process.env.JOBS_UPGRADED && {
+            ...(VERSION >= 2 && {
+                2(data) {
+                    data.table("jobs").update((job) => ({ ...job, price: 2n * job.price }));
+                },
+            }),
+            ...(VERSION >= 3 && {
                 3(data) {
                     data.table("jobs").update((job) => ({
                         ...job,
@@ -41,7 +46,7 @@ await zmqnet.open(
                 },
             }),
         },
-        since: process.env.JOBS_UPGRADED ? { submit: 3 } : {},
+        since: VERSION >= 3 ? { submit: 3 } : {},
         commands: {
             submit({ title, priority, year = 2030 }) {
                 if (priority < 0) throw new zmqnet.Refused(403, `refused after job ${this.lastId}`);
@@ -49,7 +54,7 @@ await zmqnet.open(
                     title,
                     priority,
                     deadline: new Date(`${year}-01-01`),
-                    price: 2n ** 70n,
+                    price: VERSION === 1 ? 2n ** 69n : 2n ** 70n,
                     token: Buffer.of(0, 255),
                     tags: new Set(["a", "b"]),
                 });
@@ -95,7 +100,8 @@ await zmqnet.open(
             },
         },
     }),
-    { peers: "peers.json", name: "alpha", dataDir: "alpha", timeout: 60000 },
+    { timeout: 60000 },
 );
+const running = setInterval(() => {}, 60000);
+process.on("SIGTERM", () => service.close().then(() => clearInterval(running)));
 console.log("ready");
-setInterval(() => {}, 60000);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Checks the data directory of tests/recorded/service-0.4.0.tar.xz.
+// Checks the data directory "service-killed" of tests/recorded/release-0.4.0.tar.xz.
 
 import assert from "node:assert/strict";
 import * as zmqnet from "zmqnet";

@@ -9,7 +9,7 @@ import sqlite3
 
 import pytest
 
-from support import env, kv, proc
+from support import env, kv, proc, recorded
 from support.disks import contents, flip
 from support.mesh import Mesh
 from support.wait import wait_until
@@ -20,8 +20,7 @@ class Directory:
 
     def __init__(self, path):
         self.path = path
-        archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
-        assert proc.run("tar", "xf", archive, "--no-same-owner", cwd=path, seconds=60).code == 0
+        recorded.unpack("0.4.0", path)
         (path / "tmp").mkdir()
 
     def zmqnet(self, *args, code=0, before=()):
