@@ -23,7 +23,7 @@ absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 # With this link, PYTHONPATH=sdk/python is enough to import the package for Python.
 link_extension = ln -sf "$(call absolute,$(BUILD))/$(EXTENSION)" sdk/python/zmqnet/
 
-.PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim soak sim-cores sim-mutants faults fuzz model analyse cov \
+.PHONY: all built with-tests release demo demo-kv demo-shards test check bench sim soak sim-cores sim-mutants faults fuzz model analyse cov \
         platforms tidy format docs wheel npm dist deb image record record-release install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
@@ -69,10 +69,6 @@ bench:  ## zmqnet beside plain libzmq, and its log beside dragonboat, etcd and o
 	@$(call build_in,$(RELEASE),$(EXTENSION))
 	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
 	@scripts/generate/readme-figures
-
-far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
-	@$(MAKE) --no-print-directory built release
-	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet --quick far
 
 sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/internals/simulator.md
 	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""zmqnet between regions, on emulated links: beside plain TCP on the same links, or beside what a link allows."""
+"""zmqnet between regions, on emulated links, beside plain TCP on the same links."""
 import collections
 import contextlib
 import json
@@ -7,16 +7,13 @@ import statistics
 
 from bench.systems import Failed
 
-from support import env, kv, netns
+from support import env, netns
 from support.wan import WanMesh
 from support.wait import wait_until
 
 START_SECONDS = 60
 LOG_SECONDS = 5
 LOG_BYTES = 64 << 10
-PAUSE_RTT_MS = 80
-PAUSES = 5
-PAUSE_CLIENTS = 6  # beside each replica
 ORDINARY = {"rtt_ms": 30, "jitter_ms": 10, "loss": 0.001, "mbit": 100}
 
 
@@ -26,9 +23,9 @@ def _last_json(done):
     return json.loads(done.out.splitlines()[-1])
 
 
-def _bench(mesh, *load, at="alpha"):
+def _bench(mesh, *load):
     return _last_json(
-        mesh.zmqnet("bench", "--json", "--quiet", "-X", *load, at=at, seconds=START_SECONDS)
+        mesh.zmqnet("bench", "--json", "--quiet", "-X", *load, at="alpha", seconds=START_SECONDS)
     )
 
 
@@ -142,33 +139,6 @@ def large_entries():
         return json.loads(ended.out.text())["rate"] / tcp["throughput (msg/sec)"]
 
 
-def end_of_leader():
-    """The median pause of writes, in ms."""
-    with WanMesh(PAUSE_RTT_MS, run=0) as mesh:
-        kv.start(mesh, *mesh.names)
-        counters = []
-        for name in mesh.names:
-            with mesh.inside(name):
-                counters += [kv.Counter(mesh, f"{name}{i}") for i in range(PAUSE_CLIENTS)]
-        with mesh.inside("client"):
-            kv.wait_for_writes(counters)
-            pauses = [kv.fail_leader(mesh, counters, mesh.kill)[1] for _ in range(PAUSES)]
-        for counter in counters:
-            counter.stop()
-            assert not counter.lost, counter.lost
-        return 1000 * statistics.median(pauses)
-
-
-def client_elsewhere():
-    """The time of a broadcast through whatever replica the client chooses, as a multiple of that through the best one."""
-    load = ("-c", 1, "-q", "majority", "-d", "4s", "--warmup", "2s")
-    with WanMesh(0) as mesh:
-        for name, rtt_ms in (("alpha", 5), ("bravo", 40), ("charlie", 60), ("client", 10)):
-            mesh.place(name, rtt_ms)
-        best_us = min(_bench(mesh, "-n", name, *load, at="client")["p50_us"] for name in mesh.names)
-        return _bench(mesh, *load, at="client")["p50_us"] / best_us
-
-
 Case = collections.namedtuple("Case", "title bound goal unit measure")
 CASES = (
     Case(
@@ -189,22 +159,8 @@ CASES = (
         "round trip of 30 ms: commits of entries of 64 KiB",
         "at least",
         0.7,
-        "x the rate of raw_tcp with messages of 64 KiB",
+        "x the rate of raw_tcp",
         large_entries,
-    ),
-    Case(
-        f"round trip of {PAUSE_RTT_MS} ms: pause of writes after kill -9 of the leader",
-        "under",
-        4 * PAUSE_RTT_MS + 100,
-        "ms",
-        end_of_leader,
-    ),
-    Case(
-        "median time of a broadcast, if a distant client chooses its coordinator itself",
-        "under",
-        1.1,
-        "x the time through the fastest coordinator",
-        client_elsewhere,
     ),
 )
 

@@ -14,8 +14,7 @@ executable('raw_zmq', 'mesh/baselines/load.c', 'mesh/baselines/raw.c', 'mesh/bas
 # Replicated logs, each with its own disk and connections.
 executable('log_zmqnet', 'log/log_zmqnet.c',
   include_directories: inc,
-  link_with: [zmqnet_so, layers['os']],
-  dependencies: xxhash_dep)
+  link_with: [zmqnet_so, layers['os']])
 
 executable('log_several', 'log/log_several.c',
   include_directories: inc,
@@ -38,28 +37,10 @@ executable('log_large', 'log/log_large.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_growth', 'log/log_growth.c',
-  include_directories: inc,
-  link_with: [zmqnet_so, layers['os']])
-
-executable('log_watch', 'log/log_watch.c',
-  include_directories: inc,
-  link_with: [zmqnet_so, layers['os']])
-
-executable('service_timers', 'services/service_timers.c',
-  include_directories: inc,
-  link_with: [zmqnet_so, layers['os']],
-  dependencies: threads_dep)
-
 executable('log_shards', 'log/log_shards.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']],
   dependencies: threads_dep)
-
-executable('log_shards_sim', 'log/log_shards_sim.c',
-  objects: [system_sim_objects, plain_objects],
-  include_directories: inc,
-  dependencies: system_sim_deps)
 
 raft_dep = dependency('raft', required: false)
 uv_dep = dependency('libuv', required: false)

@@ -32,6 +32,7 @@ PATTERN_LOADS = (
     "1 client",
     "27 clients at one replica",
 )  # the clients of zmqnet-pattern have no other loads
+KEYED_LOAD = "27 clients at one replica"
 
 START_SECONDS = 60
 LOAD_EXTRA_SECONDS = 20  # a load above its time by this much is killed
@@ -188,14 +189,6 @@ class Mesh:
     def _spawn(self, i):
         return Proc([*self._pins.replica(i), *self._serve(i)])
 
-    def restart(self, i, signal):
-        """End a replica with this signal, and start it again."""
-        self._procs[i].signal(signal)
-        self._procs[i].wait()
-        self._procs[i] = self._spawn(i)
-        _wait_ready(self._procs[i])
-        self._wait_connected(len(self._names))
-
     def _wait_connected(self, count):
         """All systems are connected when they are ready, and notice a dead replica at once."""
         if self.system in PATTERNS:
@@ -205,10 +198,6 @@ class Mesh:
             done = _run([*self._command(), "wait", "-t", f"{START_SECONDS}s"])
             if done.returncode != 0:
                 raise Failed(f"not all replicas are connected: {done.stderr}")
-
-    def port(self):
-        """Of the first replica."""
-        return int(self._addresses[0].rpartition(":")[2])
 
     # ---- measure ----
 
@@ -222,26 +211,6 @@ class Mesh:
             raise Failed("the clients did not end") from None
         except (IndexError, ValueError):
             raise Failed(f"the clients ended with {done.returncode}: {done.stderr[:300]}") from None
-
-    def asyncio_rate(self, seconds):
-        """Broadcasts a second of a client in Python."""
-        done = _run(
-            [
-                *self._pins.load(),
-                "env",
-                f"PYTHONPATH={optimised_package()}",
-                "python3",
-                "-B",
-                env.ROOT / "bench/mesh/asyncio_client.py",
-                self.peers,
-                self._names[0],
-                seconds,
-            ],
-            seconds + LOAD_EXTRA_SECONDS,
-        )
-        if done.returncode != 0:
-            raise Failed(done.stderr[-300:])
-        return float(done.stdout)
 
     def cores_taken(self, seconds):
         """The share of the cores that all replicas together take during this time."""

@@ -13,13 +13,11 @@
 #include "os/clock.h"
 
 #define LOG_ENTRY_BYTES 32
-#define LOG_HASHES 1000 /* bench/log/logs.py has it too */
 #define LOG_LARGE_BYTES 65536
 #define LOG_WARMUP_US (200 * ZN_MS)
 
 struct log_load {
     uint64_t begin_us, end_us, commits;
-    uint64_t last_us, pause_us; /* the last commit, and the longest time without any */
     bool goes_on;
 };
 
@@ -48,20 +46,17 @@ static inline void log_begin(struct log_load *l, unsigned ms)
 /* Prints a line when the time is over, and exits; or goes on, with a line for each second. */
 static inline void log_committed(struct log_load *l)
 {
-    uint64_t now_us = zn_clock_us(), waited_us = l->last_us ? now_us - l->last_us : 0;
-    l->last_us = now_us;
-    l->pause_us = waited_us > l->pause_us ? waited_us : l->pause_us;
+    uint64_t now_us = zn_clock_us();
     l->commits += now_us >= l->begin_us;
     if (now_us < l->end_us)
         return;
-    printf("{\"rate\":%.1f,\"pause_us\":%" PRIu64 "}\n",
-           (double)l->commits * 1e6 / (double)(now_us - l->begin_us), l->pause_us);
+    printf("{\"rate\":%.1f}\n", (double)l->commits * 1e6 / (double)(now_us - l->begin_us));
     fflush(stdout);
     if (!l->goes_on)
         _Exit(0);
     l->begin_us = now_us;
     l->end_us = now_us + ZN_SECOND;
-    l->commits = l->pause_us = 0;
+    l->commits = 0;
 }
 
 #endif

@@ -4,7 +4,7 @@
  *
  * Prints "ready" when the replica has caught up, and "saved" for each snapshot of its state. With a RATE, it appends so many
  * entries a second, each of which changes a page of the state, and prints a line of JSON each second: how many were
- * applied, how many took 10 ms more than the disk, the longest time in which none was applied, and the longest sync. What
+ * applied, how many took 10 ms more than the disk, and the longest time in which none was applied. What
  * the disk takes at this moment is the sync of a thread with a file of its own, twice: an entry waits for the sync that goes
  * on, and for its own.
  */
@@ -108,9 +108,8 @@ static void done(const zmqnet_result *result, void *begun_us)
     if (now_us < seen.begin_us + ZN_SECOND)
         return;
     zmqnet_raft_status_get(raft, &status, sizeof status);
-    printf("{\"writes\":%u,\"late\":%u,\"pause_us\":%" PRIu64 ",\"sync_us\":%" PRIu64
-           ",\"leader\":\"%s\"}\n",
-           seen.writes, seen.late, seen.pause_us, sync_us(seen.begin_us, now_us), status.leader);
+    printf("{\"writes\":%u,\"late\":%u,\"pause_us\":%" PRIu64 ",\"leader\":\"%s\"}\n", seen.writes,
+           seen.late, seen.pause_us, status.leader);
     seen.begin_us = now_us;
     seen.pause_us = seen.writes = seen.late = 0;
 }

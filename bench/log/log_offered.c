@@ -13,6 +13,8 @@
  *
  * A client prints "loading" when the load begins, and after MS a line of JSON: appends a second that
  * have succeeded, were refused, and have ended otherwise; and the latency of the first kind.
+ * If the variable SLOW_US is set, a line "slow DUE END" for each append that took longer precedes
+ * the JSON. These times and `start_us` in the JSON are microseconds of the monotonic clock.
  */
 #include <pthread.h>
 #include <string.h>
@@ -23,6 +25,8 @@
 #include "base/units.h"
 #include "log.h"
 #include "zmqnet_raft.h"
+
+#define SLOW_MAX 100000
 
 static zmqnet_node *node;
 
@@ -67,13 +71,18 @@ static const struct zmqnet_raft_call call = {.timeout_ms = 1000};
 static size_t entry_bytes;
 static bool is_closed_loop;
 static uint64_t start_us; /* of the warm-up */
+static uint64_t slow_us = UINT64_MAX;
 
 /* Of the appends that have ended after the warm-up. */
 static struct {
-    pthread_mutex_t lock;
     struct zn_histogram latency_us;
     uint64_t refused, failed;
-} ended = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    struct {
+        uint64_t due_us, end_us;
+    } slow[SLOW_MAX];
+    unsigned slow_n;
+} ended;
+static pthread_mutex_t ended_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static uint64_t elapsed_us(void) { return zn_clock_us() - start_us; }
 
@@ -88,14 +97,18 @@ static void count(int status, uint64_t due_us)
     uint64_t now_us = elapsed_us();
     if (now_us < LOG_WARMUP_US)
         return;
-    pthread_mutex_lock(&ended.lock);
+    pthread_mutex_lock(&ended_lock);
     if (status == 0)
         zn_histogram_record(&ended.latency_us, now_us - due_us);
     else if (status == ZMQNET_EFULL)
         ended.refused++;
     else
         ended.failed++;
-    pthread_mutex_unlock(&ended.lock);
+    if (now_us - due_us > slow_us && ended.slow_n < SLOW_MAX) {
+        ended.slow[ended.slow_n].due_us = start_us + due_us;
+        ended.slow[ended.slow_n++].end_us = start_us + now_us;
+    }
+    pthread_mutex_unlock(&ended_lock);
 }
 
 static void append(uint64_t due_us);
@@ -129,14 +142,16 @@ static void offer(unsigned per_second, uint64_t end_us)
 
 static void print_result(void)
 {
-    pthread_mutex_lock(&ended.lock);
+    pthread_mutex_lock(&ended_lock);
     double seconds = (double)(elapsed_us() - LOG_WARMUP_US) / 1e6;
+    for (unsigned i = 0; i < ended.slow_n; i++)
+        printf("slow %" PRIu64 " %" PRIu64 "\n", ended.slow[i].due_us, ended.slow[i].end_us);
     printf("{\"rate\":%.1f,\"refused\":%.1f,\"failed\":%.1f,\"p50_us\":%" PRIu64
-           ",\"p99_us\":%" PRIu64 "}\n",
+           ",\"p99_us\":%" PRIu64 ",\"start_us\":%" PRIu64 "}\n",
            (double)ended.latency_us.count / seconds, (double)ended.refused / seconds,
            (double)ended.failed / seconds, zn_histogram_quantile(&ended.latency_us, 500000),
-           zn_histogram_quantile(&ended.latency_us, 990000));
-    pthread_mutex_unlock(&ended.lock);
+           zn_histogram_quantile(&ended.latency_us, 990000), start_us);
+    pthread_mutex_unlock(&ended_lock);
 }
 
 static void run_client(unsigned load, unsigned ms)
@@ -180,6 +195,9 @@ int main(int argc, char **argv)
 
     is_closed_loop = strcmp(argv[1], "open") == 0;
     entry_bytes = log_number(argv[5]);
+    const char *slow = getenv("SLOW_US");
+    if (slow)
+        slow_us = log_number(slow);
     unsigned load = log_number(argv[3]);
     if (load == 0 || entry_bytes > ZMQNET_ENTRY_MAX)
         return 2;

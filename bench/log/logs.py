@@ -19,9 +19,7 @@ from bench.services import postgresql
 from bench.systems import Failed, cpu_us, optimised_package, resident_bytes
 
 from support import env, kv, ports
-from support.disks import SICK, file_system
 from support.mesh import Mesh, peers_text
-from support.log import BusyLog, kill_either_machine, grow_and_shrink, replace_each_machine
 from support.proc import Proc
 from support.wait import wait_until
 
@@ -59,21 +57,10 @@ OFFERED = (
 )  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
 OTHERS = env.ROOT / "bench/log/others"
-OTHERS = env.ROOT / "bench/log/others"
 ENTRY_BYTES = 32  # bench/log/log.h
-ENTRY_SIZES = (
-    ENTRY_BYTES,
-    1000,
-    12_000,
-    20_000,
-    40_000,
-    100_000,
-    300_000,
-    1_000_000,
-)  # around the sizes of chunks
-SPARSE_RATE = (
-    10  # appends a second: each finds an idle connection, on which TCP delays acknowledgements
-)
+ENTRY_SIZES = (ENTRY_BYTES, 12_000, 40_000, 300_000, 1_000_000)  # in chunks from 16 KiB on
+# Appends a second. Each append finds an idle connection, on which TCP delays acknowledgements.
+SPARSE_RATE = 10
 
 Bottleneck = collections.namedtuple("Bottleneck", "apply_us disk_bytes_per_s entry_bytes")
 BOTTLENECKS = {
@@ -84,7 +71,6 @@ OVERLOAD = 10  # times the best rate
 BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refused
 SAMPLE_SECONDS = 0.5  # of memory
 
-WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
 SERVICES = {
     "Python": env.ROOT / "bench/services/log_service.py",
     "Node.js": env.ROOT / "bench/services/log_service.mjs",
@@ -92,29 +78,20 @@ SERVICES = {
 NODE_ADDON = env.BUILD / "sdk/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 200_000
-SERVICE_TIMERS = 100_000
 BUSY_OPEN = 64  # open calls beside a busy web server
 JOB_SYNCS_MS = (0, 1)  # added to each sync
 JOB_QUEUES, JOB_WORKERS = ("zmqnet", "PostgreSQL"), (1, 8, 64)
 TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
 RECORDS = 1_000_000
 SHARD_COUNTS, SHARDS_IN_FLIGHT = (0, 16, 256), (64, 4000)  # 0: a plain log
-SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
 GOPATH = pathlib.Path("/usr/share/gocode")  # of Debian's packages
-HASHES = 1000  # bench/log/log.h
 COUNTERS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 SHARDS_SETTLE_SECONDS = 20  # until each shard has its preferred leader, and has quiesced
-GROWTH_SECONDS = 1800  # at most for four snapshots
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
-CHANGES = {
-    "growing from 3 replicas to 5 and back": grow_and_shrink,
-    "replacing each of three machines": replace_each_machine,
-    "two members and a witness, `kill -9` of one member at a time": kill_either_machine,
-}
 
 
 def missing(log):
@@ -160,7 +137,7 @@ def latencies(log, seconds, directory):
     """The results of rising offered loads, up to the first that saturates the log. `log` is CLIENT or "etcd"."""
     with _scratch(directory) as (procs, scratch):
         if log == CLIENT:
-            command = [_program("log_offered"), "rate", _start_several(procs, scratch, 1)]
+            command = [_program("log_offered"), "rate", _start_several(procs, scratch)]
         else:
             command = [_etcd_client(), "rate", _start_etcd(procs, scratch)]
         steps = []
@@ -176,6 +153,21 @@ def latencies(log, seconds, directory):
             if steps[-1]["rate"] < KEEPS_UP * offered:
                 break
         return {"steps": steps}
+
+
+def slow_appends(offered, slow_us, seconds, directory):
+    """The latency at a new log under one offered load. "slow" lists when each append that took longer
+    than slow_us was due and when it ended, in seconds of the monotonic clock."""
+    with _scratch(directory) as (procs, scratch):
+        command = [_program("log_offered"), "rate", _start_several(procs, scratch)]
+        client = Proc(
+            [*command, offered, round(1000 * seconds), ENTRY_BYTES],
+            extra_env=_library() | {"SLOW_US": str(slow_us)},
+        )
+        procs.append(client)
+        result = _result([client], seconds)
+    lines = client.out.matching("^slow ")
+    return {**result, "slow": [[int(us) / 1e6 for us in line.split()[1:]] for line in lines]}
 
 
 def sparse_latency(entry_bytes, keyed, seconds, directory):
@@ -242,17 +234,11 @@ def overload(bottleneck, seconds, directory):
         )
         procs.append(client)
         wait_until(lambda: client.out.matching("^loading$"), START_SECONDS, "the load")
-        begin, memory = time.monotonic(), []
-        while (at := time.monotonic() - begin) < seconds:
-            memory.append(
-                {
-                    "at": at,
-                    "replica": max(resident_bytes(proc.pid) for proc in replicas),
-                    "client": resident_bytes(client.pid),
-                }
-            )
+        end, peak_bytes = time.monotonic() + seconds, 0
+        while time.monotonic() < end:
+            peak_bytes = max(peak_bytes, *(resident_bytes(proc.pid) for proc in replicas))
             time.sleep(SAMPLE_SECONDS)
-        return {"best": best, "memory": memory, **_result([client], seconds)}
+        return {"best": best, "peak_bytes": peak_bytes, **_result([client], seconds)}
 
 
 @contextlib.contextmanager
@@ -293,22 +279,6 @@ def _program(name):
     return env.BUILD / "bench" / name
 
 
-def broadcast(apply, open_, seconds, directory):
-    """The median time of a broadcast of the leader beside so many open entries."""
-    with _scratch(directory) as (procs, scratch):
-        return {
-            "broadcast_us": _zmqnet(
-                procs, scratch, open_, round(1000 * seconds), apply, "broadcasts"
-            )["broadcast_us"]
-        }
-
-
-def reads(seconds, directory):
-    """How many reads a leader with a lease answers in a second, from a single thread."""
-    with _scratch(directory) as (procs, scratch):
-        return _zmqnet(procs, scratch, 64, round(1000 * seconds), load="reads")
-
-
 def transactions(load, apply, open_, seconds, directory):
     """Commits per second. `load` is "transactions", or "load" for plain appends."""
     with _scratch(directory) as (procs, scratch):
@@ -326,22 +296,6 @@ def records(directory):
             for name in NAMES
         ]
         return _result(procs, LARGE_SECONDS)
-
-
-def hash_share(seconds, directory):
-    """What part of a commit is the hash with which replicas compare their states. One is too short to be measured, so
-    each entry gets a thousand more."""
-    rates = []
-    for load in ("load", "hashes"):
-        with _scratch(directory) as (procs, scratch):
-            rates.append(_zmqnet(procs, scratch, 64, round(1000 * seconds), load=load)["rate"])
-    return {"share": (rates[0] / rates[1] - 1) / HASHES}
-
-
-def several(logs, seconds, directory):
-    """Commits per second of 64 clients, who are spread over so many logs on one mesh."""
-    with _scratch(directory) as (procs, scratch):
-        return _submit(procs, scratch, 64, round(1000 * seconds), logs)
 
 
 def _sharded_peers(scratch, count):
@@ -412,19 +366,8 @@ def shards(count, idle_seconds, directory):
         }
 
 
-def simulated_shards(replicas, count):
-    """What the busiest of so many simulated replicas does for each commit."""
-    return json.loads(
-        subprocess.run(
-            [_program("log_shards_sim"), str(replicas), str(count)],
-            check=True,
-            stdout=subprocess.PIPE,
-        ).stdout
-    )
-
-
 def large(mib, directory):
-    """Pauses of writes while the replicas snapshot a state of this size, and while one of them comes back without its data directory."""
+    """Pauses of writes while the replicas snapshot a state of this size, and the time in which one of them recovers from the loss of its data directory."""
     with _scratch(directory) as (procs, scratch):
         path = _peers(scratch)
 
@@ -463,40 +406,11 @@ def large(mib, directory):
         (scratch / lost).rename(scratch / "lost")  # the disk would take its time to free a GiB
         begin = time.monotonic()
         wait_for("ready", start(lost))
-        took, known = time.monotonic() - begin, len(seconds())
-        wait_until(lambda: len(seconds()) > known, START_SECONDS, "the last second")
         return {
             "pause_ms": _longest(saving),
-            "sync_ms": _longest(saving, "sync_us"),
             "late": _sum(saving, "late") / _sum(saving, "writes"),
-            "back_seconds": took,
-            "back_pause_ms": _longest(seconds()[len(saving) :]),
+            "back_seconds": time.monotonic() - begin,
         }
-
-
-def growth(mib, seconds, directory):
-    """Commits a second, and the bytes that a replica writes for each, with a state of this size."""
-    with _scratch(directory) as (procs, scratch):
-        path = _peers(scratch)
-        procs += [
-            Proc(
-                [_program("log_growth"), path, name, scratch / name, mib, round(1000 * seconds)],
-                extra_env=_library(),
-            )
-            for name in NAMES
-        ]
-        return _result(procs, GROWTH_SECONDS)
-
-
-def watch(watchers, open_, seconds, directory):
-    """Commits a second beside so many watchers, and how long these wait for a change."""
-    with _scratch(directory) as (procs, scratch):
-        path, program = _peers(scratch), _program("log_watch")
-        procs += [
-            Proc([program, "serve", path, name, scratch / name, open_], extra_env=_library())
-            for name in NAMES
-        ]
-        return _client(procs, seconds, program, "watch", path, watchers, round(1000 * seconds))
 
 
 def service(language, kind, replicas, open_, seconds, directory):
@@ -531,9 +445,11 @@ def service_snapshot(language, directory):
         return _result(procs, LARGE_SECONDS)
 
 
-def service_in_python(mode, size, directory):
+def examples(directory):
+    """For each example, the time of its calls with SERVICE_RECORDS records, relative to few records."""
     with _scratch(directory) as (procs, scratch):
-        procs.append(_service_starter("Python", scratch)(mode, scratch / "own", size))
+        start = _service_starter("Python", scratch)
+        procs.append(start("examples", scratch / "own", SERVICE_RECORDS))
         return _result(procs, LARGE_SECONDS)
 
 
@@ -578,16 +494,8 @@ def _service_starter(language, scratch):
     return lambda *arguments: Proc([*command, *arguments], extra_env=variables)
 
 
-def members(change, mib):
-    """The longest pause of 16 clients meanwhile."""
-    with BusyLog(mib, witness=CHANGES[change] is kill_either_machine) as log:
-        begin = log.seconds()
-        CHANGES[change](log)
-        return {"pause_ms": log.longest_pause_ms(begin)}
-
-
-def _longest(seconds, what="pause_us"):
-    return max(second[what] for second in seconds) / 1000
+def _longest(seconds):
+    return max(second["pause_us"] for second in seconds) / 1000
 
 
 def _sum(seconds, what):
@@ -616,26 +524,19 @@ def _zmqnet(procs, scratch, open_, ms, apply="loop", load="load"):
     return _result(procs, ms / 1000)
 
 
-def _start_several(procs, scratch, logs):
+def _start_several(procs, scratch):
     """Returns the peers file."""
     path = _peers(scratch)
     procs += [
-        Proc([_program("log_several"), path, name, scratch / name, logs], extra_env=_library())
+        Proc([_program("log_several"), path, name, scratch / name, 1], extra_env=_library())
         for name in NAMES
     ]
     return path
 
 
-def _submit(procs, scratch, open_, ms, logs=1):
-    return _client(
-        procs,
-        ms / 1000,
-        _program("log_several"),
-        _start_several(procs, scratch, logs),
-        open_,
-        ms,
-        logs,
-    )
+def _submit(procs, scratch, open_, ms):
+    path = _start_several(procs, scratch)
+    return _client(procs, ms / 1000, _program("log_several"), path, open_, ms, 1)
 
 
 def _raft_library(program, procs, scratch, open_, ms):
@@ -805,18 +706,3 @@ def store():
 
     with Mesh(run=0) as mesh, _counters(mesh) as counters:
         yield fail_leader
-
-
-def sick_disk(how):
-    """The pause of writes when the disk of the leader of the key-value store becomes full, or hangs."""
-    with Mesh(run=0) as mesh, contextlib.ExitStack() as stack:
-        disks = {name: stack.enter_context(file_system(mesh.dir, name)) for name in mesh.names}
-        counters = stack.enter_context(_counters(mesh))
-        name, begin = kv.leader(mesh), time.monotonic()
-        others = [other for other in mesh.names if other != name]
-        with SICK[how](disks[name]):
-            wait_until(
-                lambda: kv.leader(mesh, others) != name, START_SECONDS, f"a leader beside {name}"
-            )
-            kv.wait_for_writes(counters)
-        return {"pause_ms": 1000 * kv.longest_pause(counters, begin)}

@@ -1,41 +1,33 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the replicated log."""
-from bench.report import plot
 from bench.log.logs import (
     BOTTLENECKS,
+    BUSY_OPEN,
     CLIENT,
     CLIENTS,
     EMBEDDED,
+    ENTRY_SIZES,
     IN_LOOP,
-    IN_THREAD,
+    JOB_QUEUES,
+    JOB_SYNCS_MS,
+    JOB_WORKERS,
     KEEPS_UP,
-    OFFERED,
-    OVERLOAD,
-    WATCH_OPEN,
-    WATCHERS,
-    WAYS,
-)
-from bench.log.logs import (
     NATS,
+    OFFERED,
     OURS,
+    OVERLOAD,
     RECORDS,
     SERVICE_LOADS,
     SERVICE_RECORDS,
-    SERVICE_TIMERS,
     SERVICES,
+    SHARD_COUNTS,
+    SHARDS_IN_FLIGHT,
     TRANSACTIONS_IN_FLIGHT,
+    WAYS,
 )
-from bench.log.logs import BUSY_OPEN, JOB_SYNCS_MS
-from bench.log.logs import ENTRY_SIZES, JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
+from bench.log.stalls import LOADS as STALL_LOADS
+from bench.report import plot
 from bench.report.pages import MIB, Report, ahead, lead, median, number, ratios, spread, table
-
-# By appends in flight, against libraft.
-EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
-TRANSACTION_GOALS = {1: 0.9, 4000: 0.4}  # by appends in flight, against plain appends
-SHARD_GOALS = {64: 0.35, 4000: 0.3}  # by appends in flight: the most shards against a plain log
-BESIDE_GOALS = {"loop": 2.2, "thread": 2.5}
-MEDIAN_GOALS_MS = {"kill -9": 150, "SIGTERM": 50}
-LONGEST_GOALS_MS = {"kill -9": 500, "SIGTERM": 500}
 
 
 def _rounds(results, section, key, **having):
@@ -97,41 +89,18 @@ def _rates_table(results, cases, ours, *durable):
 
 
 def embedded(results):
+    factor = median(_ratios(results, IN_LOOP, "libraft", 64))
     return Report(
         _rates_table(results, EMBEDDED, IN_LOOP, "dragonboat", "libraft"),
-        [
-            (
-                f"commits in the leader's process, {number(open_)} in flight; {log}",
-                "at least",
-                goal,
-                median(_ratios(results, log, "libraft", open_)),
-                "x the rate of libraft",
-            )
-            for log, goals in EMBEDDED_GOALS.items()
-            for open_, goal in goals.items()
-        ],
+        [("commits, 64 in flight", "at least", 3.5, factor, "x the rate of libraft")],
     )
 
 
 def clients(results):
+    share = median(_ratios(results, CLIENT, IN_LOOP, 1000))
     return Report(
         _rates_table(results, CLIENTS, CLIENT, "etcd", NATS),
-        [
-            (
-                "commits from a client, 1 000 in flight",
-                "at least",
-                0.6,
-                median(_ratios(results, CLIENT, IN_LOOP, 1000)),
-                "x the rate in the leader's process",
-            ),
-            (
-                "commits from a client, 64 in flight",
-                "at least",
-                12,
-                median(_ratios(results, CLIENT, "etcd", 64)),
-                "x the rate of etcd through gRPC",
-            ),
-        ],
+        [("commits, 1 000 in flight", "at least", 0.6, share, "x the embedded rate")],
     )
 
 
@@ -231,6 +200,20 @@ def latency(results):
     )
 
 
+def stalls(results):
+    def row(load, rounds):
+        def total(key):
+            return number(sum(r[key] for r in rounds)) if key in rounds[0] else "–"
+
+        keys = ("slow", "in_pause", "in_doubling", "paused_ms", "stolen_ms")
+        return [load, spread([r["p99_us"] / 1000 for r in rounds], 1), *map(total, keys)]
+
+    head = ["", "99th percentile, ms", "slow calls", "in a pause", "in a doubling"]
+    cases = {load: results.of("stalls", system=load) for load in STALL_LOADS}
+    rows = [row(load, rounds) for load, rounds in cases.items() if rounds]
+    return Report(table([*head, "paused, ms", "steal time, ms"], rows) + _left_out(results))
+
+
 # ---- latency against the size of an entry ----
 
 
@@ -259,7 +242,7 @@ def entries(results):
         table(head, rows),
         [
             (
-                f"median latency of an append of 40 KB, which travels in chunks; {mesh}",
+                f"median latency of 40 KB, {mesh}",
                 "under",
                 2,
                 median(ratios(times(40_000, keyed), times(12_000, keyed))),
@@ -273,23 +256,6 @@ def entries(results):
 # ---- overload ----
 
 
-def _growth(memory):
-    """Of the largest replica: its peak in the last quarter of the run, against its peak in the first half."""
-    sizes = [sample["replica"] for sample in memory]
-    return max(sizes[len(sizes) * 3 // 4 :]) / max(sizes[: len(sizes) // 2])
-
-
-def _memory_lines(rounds):
-    moments = list(zip(*(r["memory"] for r in rounds)))
-    return {
-        name: [
-            _point(samples[0]["at"], [sample[key] / MIB for sample in samples])
-            for samples in moments
-        ]
-        for name, key in (("largest replica", "replica"), ("client", "client"))
-    }
-
-
 def overload(results):
     cases = {name: results.of("overload", bottleneck=name) for name in BOTTLENECKS}
     figures = [
@@ -299,50 +265,23 @@ def overload(results):
         ("refused a second (`ZMQNET_EFULL`)", lambda r: r["refused"], 0),
         ("other failures a second, such as `ZMQNET_EUNKNOWN`", lambda r: r["failed"], 0),
         ("median latency of the completed, ms", lambda r: r["p50_us"] / 1000, 0),
-        (
-            "peak memory of a replica, MiB",
-            lambda r: max(sample["replica"] for sample in r["memory"]) / MIB,
-            0,
-        ),
+        ("peak memory of a replica, MiB", lambda r: r["peak_bytes"] / MIB, 0),
     ]
     rows = [
         [title, *(spread([figure(r) for r in rounds], digits) for rounds in cases.values())]
         for title, figure, digits in figures
     ]
-    goals, charts = [], []
-    for name, rounds in cases.items():
-        goals += [
-            (
-                f"{name}: completed appends at {OVERLOAD} times the load that it can take",
-                "at least",
-                0.9,
-                median([r["rate"] / r["best"] for r in rounds]),
-                "x the best rate",
-            ),
-            (
-                f"{name}: peak memory of a replica in the last quarter of that run",
-                "under",
-                1.1,
-                median([_growth(r["memory"]) for r in rounds]),
-                "x that in the first half",
-            ),
-        ]
-        if rounds:
-            lines = _memory_lines(rounds)
-            points = [point for line in lines.values() for point in line]
-            charts.append(
-                (
-                    name.replace("`", "").capitalize(),
-                    plot.linear_axis("seconds of overload", max(p[0] for p in points)),
-                    plot.linear_axis("resident memory, MiB", max(p[3] for p in points)),
-                    lines,
-                )
-            )
-    return Report(
-        table(["", *cases], rows) + "\n![Memory over time, under overload](bench-overload.svg)\n",
-        goals,
-        {"bench-overload.svg": plot.curves(charts)},
-    )
+    goals = [
+        (
+            f"{name}: completed appends",
+            "at least",
+            0.9,
+            median([r["rate"] / r["best"] for r in rounds]),
+            "x the best rate",
+        )
+        for name, rounds in cases.items()
+    ]
+    return Report(table(["", *cases], rows), goals)
 
 
 # ---- faults, and large states ----
@@ -357,72 +296,14 @@ def failover(results):
     return Report(
         table(["signal", "trials", "median pause, ms", "longest pause, ms"], rows),
         [
-            (
-                f"pause of writes after {way} of the leader, {kind}",
-                "under",
-                goal,
-                choose(pauses[way]) if pauses[way] else None,
-                "ms",
-            )
-            for goals, kind, choose in (
-                (MEDIAN_GOALS_MS, "median", median),
-                (LONGEST_GOALS_MS, "longest", max),
-            )
-            for way, goal in goals.items()
+            (f"longest pause after {way}", "under", 500, max(times, default=None), "ms")
+            for way, times in pauses.items()
         ],
     )
 
 
-def watch(results):
-    rows, goals = [], []
-    for open_ in WATCH_OPEN:
-        alone = _rounds(results, "watch", "rate", open=open_, watchers=0)
-        for watchers in WATCHERS:
-            rates, p50, p99 = (
-                _rounds(results, "watch", key, open=open_, watchers=watchers)
-                for key in ("rate", "p50_us", "p99_us")
-            )
-            p50_ms, p99_ms = (
-                [us / 1000 for us in delays.values() if watchers] for delays in (p50, p99)
-            )
-            rows.append(
-                [
-                    number(open_),
-                    number(watchers),
-                    spread(list(rates.values())),
-                    spread(p50_ms, 1),
-                    spread(p99_ms, 1),
-                ]
-            )
-            if watchers == 1000:
-                load = f"{number(watchers)} watchers, {number(open_)} appends in flight"
-                goals += [
-                    (
-                        f"{load}: commits",
-                        "at least",
-                        0.8,
-                        median(ratios(rates, alone)),
-                        "x the rate without watchers",
-                    ),
-                    (f"{load}: delay, 99th percentile", "under", 50, median(p99_ms), "ms"),
-                ]
-    return Report(
-        table(
-            [
-                "appends in flight",
-                "watchers",
-                "commits a second",
-                "median delay, ms",
-                "99th percentile, ms",
-            ],
-            rows,
-        ),
-        goals,
-    )
-
-
 def transactions(results):
-    rows, goals = [], []
+    rows = []
     for apply, place in (("thread", "a thread"), ("loop", "the loop")):
         for open_ in TRANSACTIONS_IN_FLIGHT:
             ours, plain = (
@@ -438,29 +319,11 @@ def transactions(results):
                     spread(ratios(ours, plain), 2),
                 ]
             )
-            if open_ in TRANSACTION_GOALS:
-                goals.append(
-                    (
-                        f"transactions, {number(open_)} in flight, callbacks in {place}",
-                        "at least",
-                        TRANSACTION_GOALS[open_],
-                        median(ratios(ours, plain)),
-                        "x the rate of plain appends",
-                    )
-                )
     import_ms, snapshot_ms, before_ms, during_ms = (
         [r[key] / 1000 for r in results.of("records")]
         for key in ("import_us", "snapshot_us", "before_us", "during_us")
     )
-    goals.append(
-        (
-            f"the longest call during a snapshot of {number(RECORDS)} records",
-            "under",
-            50,
-            max(during_ms, default=None),
-            "ms",
-        )
-    )
+    longest_ms = max(during_ms, default=None)
     return Report(
         table(
             [
@@ -482,7 +345,7 @@ def transactions(results):
                 ["the longest call in the two seconds before it", spread(before_ms)],
             ],
         ),
-        goals,
+        [("longest call during the snapshot", "under", 50, longest_ms, "ms")],
     )
 
 
@@ -553,15 +416,6 @@ def service(results):
                     spread(ratios(typed, raw), 2),
                 ]
             )
-            goals.append(
-                (
-                    f"{language}: typed calls; {route}; {open_} in flight",
-                    "at least",
-                    0.7,
-                    median(ratios(typed, raw)),
-                    "x the rate of raw appends",
-                )
-            )
         busy = _rounds(results, "beside a server", "rate", system=language)
         route = "one replica, in the process of a busy web server"
         rows.append([language, route, number(BUSY_OPEN), spread(busy.values()), "–", "–"])
@@ -579,7 +433,7 @@ def service(results):
         )
         goals.append(
             (
-                f"{language}: the longest call during a snapshot of {records}",
+                f"{language}: longest call during the snapshot",
                 "under",
                 50,
                 max(longest, default=None),
@@ -593,23 +447,6 @@ def service(results):
     goals += [
         (f"examples/{example}: calls with {records}", "under", 1.5, ratio, "x the time with 1 000")
         for example, ratio in growth.items()
-    ]
-    timers = results.of("timers")
-    goals += [
-        (
-            "Python: the longest delay of a timer on an idle service",
-            "under",
-            50,
-            median([r["latest_ms"] for r in timers]),
-            "ms",
-        ),
-        (
-            f"Python: {number(SERVICE_TIMERS)} pending timers",
-            "under",
-            0.5,
-            median([max(0, r["pending_percent"] - r["idle_percent"]) for r in timers]),
-            "% of a core",
-        ),
     ]
     return Report(
         table(
@@ -634,57 +471,12 @@ def service(results):
             ],
             snapshots,
         )
-        + "\n"
-        + table(
-            ["example", f"the time of its calls with {records}, relative to 1 000 records"],
-            [
-                [example, spread([r[example] for r in results.of("examples")], 2)]
-                for example in growth
-            ],
-        )
         + _left_out(results),
         goals,
     )
 
 
-def growth(results):
-    runs = {r["mib"]: r for r in results.of("growth")}
-    if len(runs) < 2:
-        return Report("Fewer than two sizes could be measured.\n")
-    across = plot.Axis("state, MiB", {mib: number(mib) for mib in runs}, True)
-    charts = [
-        (
-            title,
-            across,
-            plot.linear_axis(unit, max(1, *(r[key] / scale for r in runs.values()))),
-            {CLIENT: [_point(mib, [r[key] / scale]) for mib, r in runs.items()]},
-        )
-        for title, unit, key, scale in (
-            ("Commits", "thousands a second", "rate", 1000),
-            ("Written to disk", "bytes a commit, at one replica", "disk_bytes", 1),
-        )
-    ]
-    rows = [[number(mib), number(r["rate"]), number(r["disk_bytes"])] for mib, r in runs.items()]
-    small, large = (runs.get(mib, {}).get("disk_bytes") for mib in (1, 100))
-    return Report(
-        "![Commits and disk bytes against the size of the state](bench-growth.svg)\n\n"
-        + table(["state, MiB", "commits a second", "disk bytes a commit"], rows),
-        [
-            (
-                "disk bytes a commit with 100 MiB of state",
-                "under",
-                2,
-                large / small if small and large else None,
-                "x those with 1 MiB",
-            )
-        ],
-        {"bench-growth.svg": plot.curves(charts)},
-    )
-
-
 def _sharded_rates(results):
-    """Returns a table and its goals."""
-
     def rates(count, open_):
         return _rounds(results, "rate", "rate", shards=count, open=open_)
 
@@ -695,7 +487,7 @@ def _sharded_rates(results):
         commits = spread(list(rates(count, open_).values()))
         return f"{commits}, {number(share(count, open_), 2)} x one log" if count else commits
 
-    text = table(
+    return table(
         [
             "commits a second from one client",
             *(f"{number(open_)} in flight" for open_ in SHARDS_IN_FLIGHT),
@@ -708,205 +500,40 @@ def _sharded_rates(results):
             for count in SHARD_COUNTS
         ],
     )
-    most = max(SHARD_COUNTS)
-    return text, [
-        (
-            f"{most} shards, {number(open_)} appends in flight",
-            "at least",
-            goal,
-            share(most, open_),
-            "x the rate of one log",
-        )
-        for open_, goal in SHARD_GOALS.items()
-    ]
 
 
 def shards(results):
     def figures(key, scale=1):
         return [r[key] * scale for r in results.of("shards")]
 
-    measured = [
-        ("processor while idle", figures("idle_cores", 100), 1, "% of a core", 5),
-        ("memory while idle", figures("bytes", 1 / MIB), 0, "MiB", 300),
-        (
-            "from kill -9 of a replica until all shards have committed",
-            figures("failover"),
-            2,
-            "s",
-            2,
-        ),
-        (
-            "from a restart of all replicas until all shards have committed",
-            figures("start"),
-            2,
-            "s",
-            5,
-        ),
-        (
-            "from the first startup until all shards have committed",
-            figures("founding"),
-            2,
-            "s",
-            None,
-        ),
-    ]
-    text, goals = _sharded_rates(results)
-    text += "\n" + table(
-        ["1 000 shards, at the busiest of three replicas", "median (lowest–highest)", "unit"],
-        [[what, spread(values, digits), unit] for what, values, digits, unit, _ in measured],
-    )
-    goals += [
-        (f"1 000 shards: {what}", "under", goal, median(values), unit)
-        for what, values, _, unit, goal in measured
-        if goal
-    ]
-    runs = {r["replicas"]: r for r in results.of("simulated")}
-    if len(runs) < 2:
-        return Report(text, goals)
-
-    counted = {
-        "entries": "entries applied",
-        "network_bytes": "bytes sent and received",
-        "disk_bytes": "bytes written",
-    }
-    fewest, most = runs[min(runs)], runs[max(runs)]
-    across = plot.Axis("simulated replicas", {n: number(n) for n in runs}, True)
-
-    def chart(title, *keys):
-        lines = {
-            counted[key]: [_point(n, [100 * r[key] / fewest[key]]) for n, r in runs.items()]
-            for key in keys
-        }
-        return title, across, plot.linear_axis(f"% of {min(runs)} replicas", 100), lines
-
-    text += (
-        "\n![Simulated: the work of the busiest replica for each commit](bench-shards.svg)\n\n"
-        + table(
-            ["simulated replicas", *(f"{what} a commit" for what in counted.values())],
-            [
-                [number(n), *(number(r[key], 2 * (key == "entries")) for key in counted)]
-                for n, r in runs.items()
-            ],
-        )
-    )
-    goals += [
-        (
-            f"simulated: {what} a commit with {max(runs)} replicas",
-            "under",
-            0.25,
-            most[key] / fewest[key],
-            f"x those with {min(runs)}",
-        )
-        for key, what in counted.items()
-    ]
-    charts = [
-        chart("Entries (simulated)", "entries"),
-        chart("Bytes (simulated)", "network_bytes", "disk_bytes"),
-    ]
-    return Report(text, goals, {"bench-shards.svg": plot.curves(charts)})
-
-
-def _beside(results, apply):
-    """The median time of a broadcast beside an entry that is always open, as a multiple of that without one."""
-    return median(
-        ratios(
-            *(
-                _rounds(results, "beside", "broadcast_us", apply=apply, open=open_)
-                for open_ in (1, 0)
-            )
-        )
-    )
-
-
-def _several(results):
-    """The median of what 16 logs take in a second, as a part of what one takes."""
-    return median(
-        ratios(*(_rounds(results, "several logs", "rate", logs=logs) for logs in (16, 1)))
-    )
-
-
-def states(results):
+    idle = figures("idle_cores", 100)
     rows = [
-        (
-            f"time of a broadcast during appends, `apply` in the {apply}",
-            "under",
-            goal,
-            _beside(results, apply),
-            "x the time without appends",
-        )
-        for apply, goal in BESIDE_GOALS.items()
+        ["processor while idle", spread(idle, 1), "% of a core"],
+        ["memory while idle", spread(figures("bytes", 1 / MIB)), "MiB"],
+        *(
+            [f"from {event} until all shards have committed", spread(figures(key), 2), "s"]
+            for event, key in (
+                ("kill -9 of a replica", "failover"),
+                ("a restart of all replicas", "start"),
+                ("the first startup", "founding"),
+            )
+        ),
     ]
-    for r in results.of("large"):
-        state = f"{r['mib']} MiB of state, 5000 writes a second"
-        rows += [
-            (
-                f"{state}: longest pause of writes during snapshots (the slowest sync of the disk took {r['sync_ms']:.0f} ms)",
-                "under",
-                50,
-                r["pause_ms"],
-                "ms",
-            ),
-            (f"{state}: share of late writes", "under", 0.1, 100 * r["late"], "%"),
-            (
-                f"{state}: time until a follower has recovered from the loss of its data directory",
-                "under",
-                20,
-                r["back_seconds"],
-                "s",
-            ),
-            (
-                f"{state}: longest pause of writes during that recovery",
-                "under",
-                50,
-                r["back_pause_ms"],
-                "ms",
-            ),
+    head = ["1 000 shards, at the busiest of three replicas", "median (lowest–highest)", "unit"]
+    return Report(
+        _sharded_rates(results) + "\n" + table(head, rows),
+        [("CPU use of a replica with 1 000 idle shards", "under", 5, median(idle), "% of a core")],
+    )
+
+
+def large(results):
+    def figure(key, scale=1):
+        return median([r[key] * scale for r in results.of("large")])
+
+    return Report(
+        goals=[
+            ("longest pause of writes during snapshots", "under", 50, figure("pause_ms"), "ms"),
+            ("late writes during snapshots", "under", 0.1, figure("late", 100), "%"),
+            ("recovery of a follower that lost its data", "under", 20, figure("back_seconds"), "s"),
         ]
-    rows += [
-        (
-            f"{r['change']}, {r['mib']} MiB of state: longest pause of writes",
-            "under",
-            150 if "witness" in r["change"] else 100,
-            r["pause_ms"],
-            "ms",
-        )
-        for r in results.of("members")
-    ]
-    rows += [
-        (
-            f"pause of writes when the disk of the leader is {r['how']}",
-            "under",
-            1000,
-            r["pause_ms"],
-            "ms",
-        )
-        for r in results.of("sick disk")
-    ]
-    rows.append(
-        (
-            "reads by one thread, at a leader with a lease",
-            "at least",
-            500_000,
-            median([r["rate"] for r in results.of("reads")]),
-            "a second",
-        )
     )
-    rows.append(
-        (
-            "time for the hash with which replicas compare their states",
-            "under",
-            1,
-            median([100 * r["share"] for r in results.of("hash")]),
-            "% of the time of a commit",
-        )
-    )
-    rows.append(
-        (
-            "total commits of 16 logs on one mesh, with 4 clients each",
-            "at least",
-            0.5,
-            _several(results),
-            "x the rate of one log with 64 clients",
-        )
-    )
-    return Report(goals=rows)

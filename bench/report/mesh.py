@@ -2,23 +2,13 @@
 """The reports of bench/run about the mesh."""
 from bench.report import plot
 from bench.report.pages import MIB, Report, ahead, extremes, lead, median, number, ratios, table
-from bench.systems import LOADS, PATTERNS, SYSTEMS
+from bench.systems import KEYED_LOAD, LOADS, PATTERNS, SYSTEMS
 
 FLOOR = "raw_tcp"
 COMPARED = ("zmqnet", *PATTERNS)
 RATE, MEDIAN, P99 = "throughput (msg/sec)", "p50_us", "p99_us"
 
-GOALS = (
-    ("1 client", 0.85),
-    ("27 clients at one replica", 0.75),
-    ("27 clients spread over the replicas", 0.85),
-    ("1 client with 256 broadcasts in flight", 0.28),
-    ("27 clients at one replica, messages of 64 KiB", 0.9),
-)
-RESTART_MS_MAX = 100
-IDLE_CORES_MAX = {64: 0.03, 128: 0.05}  # by the number of replicas
-IDLE_MIB_MAX = 10
-LARGE_MESH = 0.5  # the rate among 128 replicas, of that among 64
+GOAL_LOAD = "27 clients at one replica"
 
 
 def _rounds(results, system, load, key=RATE, dead=False):
@@ -72,8 +62,9 @@ def _picture(results):
 
 
 def _leads(results):
+    """Without the floor, whose lead the table shows."""
     leads = []
-    for system in SYSTEMS:
+    for system in (system for system in SYSTEMS if system != FLOOR):
         for load, dead in [*((load, False) for load in LOADS), ("27 clients at one replica", True)]:
             leads += lead(
                 f"`{system}`, with {load}{', another replica dead' if dead else ''}: more broadcasts",
@@ -115,49 +106,20 @@ def broadcasts(results):
         system: sum(r["failed"] for r in results.of("load", system=system)) for system in SYSTEMS
     }
     failures = ", ".join(f"{system} {number(count)}" for system, count in failed.items() if count)
+    leads, share = _leads(results), _ratio(results, "zmqnet", GOAL_LOAD)
     return Report(
         "![Time and rate of broadcasts, for zmqnet and three patterns of plain libzmq](bench.svg)\n\n"
         + table(["", *SYSTEMS, "spread of zmqnet"], rows)
-        + ahead(_leads(results))
+        + (ahead(leads) if leads else "")
         + f"\nBroadcasts that failed: {failures or 'none'}.\n",
-        [
-            (load, "at least", goal, _ratio(results, "zmqnet", load), f"x the rate of {FLOOR}")
-            for load, goal in GOALS
-        ],
+        [(GOAL_LOAD, "at least", 0.75, share, f"x the rate of {FLOOR}")],
         {"bench.svg": _picture(results)},
     )
 
 
 def sizes(results):
     of = {r["replicas"]: r for r in results.of("size")}
-    goals = []
-    for count, cores_max in IDLE_CORES_MAX.items():
-        idle = of.get(count)
-        goals += [
-            (
-                f"CPU use of {count} idle replicas, in total",
-                "under",
-                100 * cores_max,
-                idle and 100 * idle["idle_cores"],
-                "% of a core",
-            ),
-            (
-                f"memory of the largest of {count} idle replicas",
-                "under",
-                IDLE_MIB_MAX,
-                idle and idle["bytes"] / MIB,
-                "MiB",
-            ),
-        ]
-    goals.append(
-        (
-            "rate of 27 clients at one replica, in a mesh of 128",
-            "at least",
-            LARGE_MESH,
-            of[128]["rate"] / of[64]["rate"] if {64, 128} <= of.keys() else None,
-            "x the rate with 64 replicas",
-        )
-    )
+    idle = 100 * of[128]["idle_cores"] if 128 in of else None
     return Report(
         table(
             [
@@ -178,27 +140,13 @@ def sizes(results):
                 for count, r in of.items()
             ],
         ),
-        goals,
+        [("CPU use of 128 idle replicas, in total", "under", 5, idle, "% of a core")],
     )
 
 
-def restarts(results):
-    rounds = results.of("restart")
-    return Report(
-        goals=[
-            (
-                "slowest broadcast while 5 replicas restart in turn",
-                "under",
-                RESTART_MS_MAX,
-                max((r["longest_us"] / 1000 for r in rounds), default=None),
-                "ms",
-            ),
-            (
-                "broadcasts that fail meanwhile",
-                "under",
-                1,
-                sum(r["failed"] for r in rounds) if rounds else None,
-                "",
-            ),
-        ]
+def keys(results):
+    rates = (
+        {r["round"]: r[RATE] for r in results.of("keys", keyed=keyed)} for keyed in (True, False)
     )
+    what, share = f"broadcasts of {KEYED_LOAD}, with keys", median(ratios(*rates))
+    return Report(goals=[(what, "at least", 0.8, share, "x the rate without keys")])

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Puts the results of one part of bench/run into the pages, between the comments with the part's name.
+"""Puts the results of one part of bench/run into the pages.
+
+The tables go between the comments with the part's name. The goals of all parts share one table.
 
 A figure is the median of the rounds. A ratio is the median of the ratios within the rounds, because
 both sides of such a ratio had the same minute of the machine.
@@ -15,6 +17,7 @@ PAGE = env.ROOT / "docs" / "benchmarks.md"  # the plots are beside it
 GOALS_PAGE = env.ROOT / "bench" / "README.md"
 OTHER_CORES_MAX = 0.1  # above this, other work has disturbed the run
 MIB = 1 << 20
+GOALS_HEAD = ["part", "what is measured", "goal", "result", "reached", "version"]
 
 # text: for PAGE. goals: [(what, "at least" or "under", goal, result, unit)]. plots: {file name: SVG}.
 Report = collections.namedtuple("Report", "text goals plots", defaults=("", (), {}))
@@ -74,24 +77,26 @@ def ahead(leads):
     return "\n**Where another system is ahead:**\n\n" + "".join(f"- {line}\n" for line in leads)
 
 
-def _goals_table(rows):
+def _goal_rows(part, results, goals):
     def reached(bound, goal, value):
         if value is None:
             return "not measured"
         return "yes" if (value >= goal if bound == "at least" else value < goal) else "**no**"
 
-    return table(
-        ["what is measured", "goal", "result, in the unit of the goal", "reached"],
+    version = results.machine["version"]
+    if results.end["other_cores"] > OTHER_CORES_MAX:
+        version += ", busy machine"
+    return [
         [
-            [
-                what,
-                f"{bound} {goal:g} {unit}".strip(),
-                number(value, 3 if value and value < 10 else 1),
-                reached(bound, goal, value),
-            ]
-            for what, bound, goal, value, unit in rows
-        ],
-    )
+            part,
+            what,
+            f"{bound} {goal:g} {unit}",
+            number(value, 3 if value and value < 10 else 1),
+            reached(bound, goal, value),
+            version,
+        ]
+        for what, bound, goal, value, unit in goals
+    ]
 
 
 def _origin(part, results):
@@ -117,13 +122,27 @@ def _replace(page, part, text):
     page.write_text(f"{head}{begin}\n{text}\n{end}{tail}", encoding="utf-8")
 
 
-def drop_other_versions(page, version):
-    """So that a run of some parts leaves no figures of an earlier version beside its own. 0.3.0-dev and 0.3.1 both count as 0.3."""
+def _series(version):
+    """0.3.0-dev and 0.3.1 both belong to the series "0.3."."""
     major, minor, _ = version.split(".")
+    return f"{major}.{minor}."
+
+
+def _replace_goals(part, rows, version):
+    """Keeps the rows of the other parts, unless they belong to another series of versions."""
+    text = GOALS_PAGE.read_text(encoding="utf-8")
+    lines = re.search(r"<!-- goals -->\n(.*)<!-- end of goals -->", text, re.S)[1].strip()
+    old = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines.splitlines()[2:]]
+    kept = [row for row in old if row[0] != part and row[-1].startswith(_series(version))]
+    _replace(GOALS_PAGE, "goals", table(GOALS_HEAD, sorted(kept + rows, key=lambda row: row[0])))
+
+
+def drop_other_versions(page, version):
+    """So that a run of some parts leaves no figures of an earlier version beside its own."""
     for part, text in re.findall(
         r"<!-- (\w+) -->\n(.*?)<!-- end of \1 -->", page.read_text(encoding="utf-8"), re.S
     ):
-        if f", zmqnet {major}.{minor}." not in text:
+        if f", zmqnet {_series(version)}" not in text:
             for plot in re.findall(r"\]\(([\w-]+\.svg)\)", text):
                 (page.parent / plot).unlink(missing_ok=True)
             _replace(
@@ -136,13 +155,12 @@ def drop_other_versions(page, version):
 def write(part, results, report, drafts):
     """Returns the text for the terminal. A quick run changes no page, and its plots go to the folder `drafts`."""
     is_quick, origin = results.machine["quick"], _origin(part, results)
-    texts = {PAGE: report.text, GOALS_PAGE: report.goals and _goals_table(report.goals)}
+    goals = _goal_rows(part, results, report.goals)
     for name, svg in report.plots.items():
         ((drafts if is_quick else PAGE.parent) / name).write_text(svg, encoding="utf-8")
-    for page, text in texts.items():
-        if is_quick:
-            break
-        if text:
-            _replace(page, part, f"{text}\n{origin}")
-        drop_other_versions(page, results.machine["version"])
-    return "\n".join(filter(None, [*texts.values(), origin]))
+    if not is_quick:
+        if report.text:
+            _replace(PAGE, part, f"{report.text}\n{origin}")
+        drop_other_versions(PAGE, results.machine["version"])
+        _replace_goals(part, goals, results.machine["version"])
+    return "\n".join(filter(None, [report.text, goals and table(GOALS_HEAD, goals), origin]))

@@ -15,8 +15,8 @@ CHART, CHART_HEIGHT, AXIS = (
 )  # the area of curves, and the room for the ticks to its left
 COLOURS = (FIRST, "#c4620a")
 
-# ticks: {value: text}, ascending; the first and the last are the ends of the axis.
-Axis = collections.namedtuple("Axis", "title ticks is_log", defaults=(False,))
+# Axes are logarithmic. ticks: {value: text}, ascending; the first and the last are the ends of the axis.
+Axis = collections.namedtuple("Axis", "title ticks")
 
 
 def _text(x, y, text, style=""):
@@ -69,23 +69,12 @@ def bars(panels):
 
 def log_axis(title, values, text):
     powers = range(math.floor(math.log10(min(values))), math.floor(math.log10(max(values))) + 2)
-    return Axis(title, {10**power: text(10**power) for power in powers}, True)
-
-
-def linear_axis(title, most):
-    step = next(
-        step
-        for power in range(10)
-        for digit in (1, 2, 5)
-        if 5 * (step := digit * 10**power) >= most
-    )
-    return Axis(title, {i * step: str(i * step) for i in range(math.ceil(most / step) + 1)})
+    return Axis(title, {10**power: text(10**power) for power in powers})
 
 
 def _share(axis, value):
-    scale = math.log if axis.is_log else float
-    low, *_, high = map(scale, axis.ticks)
-    return (scale(value) - low) / (high - low)
+    low, *_, high = map(math.log, axis.ticks)
+    return (math.log(value) - low) / (high - low)
 
 
 def _chart(left, title, across, up, lines):

@@ -2,11 +2,10 @@
 # SPDX-License-Identifier: MIT
 """Measures the time and the memory with which the orders of examples/shop are exported.
 
-    .venv/bin/python bench/services/export.py [--rows N] [--rounds N] [--earlier CHECKOUT]
+    .venv/bin/python bench/services/export.py [--rows N] [--rounds N]
 
-Each export reads a running service, so it includes the backup. With --earlier, every round also runs
-`python -m zmqnet export` of that built checkout. The memory of a command is its peak RSS, which Linux
-reports as at least the RSS of this script."""
+Each export reads a running service, so it includes the backup. The memory of a command is its
+peak RSS, which Linux reports as at least the RSS of this script."""
 
 import argparse
 import os
@@ -40,21 +39,18 @@ with zmqnet.open(Filled, data_dir="data", timeout=120) as shop:
     sys.stdin.read()
 """
 QUERY = "SELECT item, sum(total) FROM orders JOIN products ON products._key = item GROUP BY item"
+ENVIRONMENT = os.environ | {
+    "PYTHONPATH": f"{ROOT}/sdk/python:{ROOT}/examples/shop",
+    "PYTHONDONTWRITEBYTECODE": "1",
+    "PATH": f"{ROOT}/build:{os.environ['PATH']}",
+}
 
 
-def environment(root):
-    return os.environ | {
-        "PYTHONPATH": f"{root}/sdk/python:{root}/examples/shop",
-        "PYTHONDONTWRITEBYTECODE": "1",
-        "PATH": f"{root}/build:{os.environ['PATH']}",
-    }
-
-
-def measure(command, root):
+def measure(command):
     """Returns the seconds and the MiB."""
     began = time.monotonic()
     process = subprocess.Popen(
-        command, env=environment(root), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        command, env=ENVIRONMENT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     _, status, usage = os.wait4(process.pid, 0)
     if status != 0:
@@ -66,31 +62,27 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--earlier", type=os.path.abspath)
     options = parser.parse_args()
     zmqnet = [ROOT / "build/zmqnet", "-p", "data/peers.json"]
     commands = {
-        "export to SQLite": ([*zmqnet, "export", "out.db"], ROOT),
-        "export to JSON Lines": ([*zmqnet, "export", "out.jsonl"], ROOT),
-        "a join with a sum": ([*zmqnet, "sql", QUERY], ROOT),
+        "export to SQLite": [*zmqnet, "export", "out.db"],
+        "export to JSON Lines": [*zmqnet, "export", "out.jsonl"],
+        "a join with a sum": [*zmqnet, "sql", QUERY],
     }
-    if options.earlier:
-        tool = [sys.executable, "-m", "zmqnet", "export", "Filled", "--data", "data", "old.jsonl"]
-        commands["earlier export to JSON Lines"] = tool, options.earlier
 
     results = {name: [] for name in commands}
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
         with subprocess.Popen(
             [sys.executable, "-c", SERVICE, str(options.rows)],
-            env=environment(ROOT),
+            env=ENVIRONMENT,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
         ) as service:
             service.stdout.readline()
             for _ in range(options.rounds):
                 for name, command in commands.items():
-                    results[name].append(measure(*command))
+                    results[name].append(measure(command))
     for name, runs in results.items():
         seconds, mebibytes = zip(*runs)
         print(

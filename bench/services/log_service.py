@@ -6,12 +6,9 @@
     log_service.py busy PEERS DIR NAME                       a replica of the typed service, beside a busy web server
     log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
     log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
-    log_service.py timers DIR TIMERS                         the CPU time that so many pending timers take; how late a timer fires
-    log_service.py keys DIR                                  the CPU time of a command, with and without an idempotency key
 """
 import asyncio
 import contextlib
-import itertools
 import json
 import pathlib
 import signal
@@ -27,9 +24,6 @@ FILL_RECORDS = 5000  # by one command
 TIMEOUT_SECONDS = 60
 FEW_RECORDS = 1000
 PAIRS = 1000
-IDLE_SECONDS = 10
-ALARMS = 100
-KEYS_ROUNDS, KEYS_CALLS, KEYS_IN_FLIGHT = 30, 5000, 64
 PAGE_SECONDS = 0.01  # of computing, for each request to the busy web server
 
 
@@ -221,83 +215,7 @@ def examples(directory, records):
     print(json.dumps(ratios), flush=True)
 
 
-@dataclass
-class Alarms:
-    rung: int = 0
-
-    @zmqnet.command
-    def set(self, n: int, seconds: float) -> float:
-        for _ in range(n):
-            zmqnet.set_timer(None, seconds, Alarms.ring)
-        return zmqnet.context().time.timestamp() + seconds
-
-    @zmqnet.command
-    def ring(self) -> None:
-        self.rung += 1
-
-    @zmqnet.query
-    def count(self) -> int:
-        return self.rung
-
-
-def timers(directory, pending):
-    """A timer counts as fired when a watch has seen its commit."""
-
-    def idle_percent():
-        time.sleep(IDLE_SECONDS)  # for any snapshot
-        begin = time.process_time()
-        time.sleep(IDLE_SECONDS)
-        return 100 * (time.process_time() - begin) / IDLE_SECONDS
-
-    def late_ms(n, seconds):
-        rung, due = alarms.call(Alarms.count), alarms.call(Alarms.set, n, seconds)
-        any(count == rung + n for count in alarms.watch(Alarms.count))
-        return 1000 * (time.time() - due)
-
-    with zmqnet.open(Alarms, data_dir=directory, timeout=TIMEOUT_SECONDS) as alarms:
-        result = {"idle_percent": idle_percent()}
-        for _ in range(int(pending) // FILL_RECORDS):
-            alarms.call(Alarms.set, FILL_RECORDS, 3600)
-        result["pending_percent"] = idle_percent()
-        late = [late_ms(1, 0.1) for _ in range(ALARMS)]
-        rate = 1000 * FILL_RECORDS / late_ms(FILL_RECORDS, 2)
-        print(
-            json.dumps(
-                result
-                | {"median_ms": statistics.median(late), "latest_ms": max(late), "rate": rate}
-            ),
-            flush=True,
-        )
-
-
-async def keys(directory):
-    """The process is both the replica and the caller. The last rounds also evict keys."""
-
-    async def cpu_us(handle_of):
-        async def work(numbers):
-            for number in numbers:
-                await handle_of(number).call(Shop.add, "tea", 1)
-
-        numbers, begin = itertools.islice(counter, KEYS_CALLS), time.process_time()
-        await asyncio.gather(*(work(numbers) for _ in range(KEYS_IN_FLIGHT)))
-        return 1e6 * (time.process_time() - begin) / KEYS_CALLS
-
-    counter = itertools.count()
-    async with zmqnet.open(Shop, data_dir=directory, timeout=TIMEOUT_SECONDS) as shop:
-        rounds = [
-            (await cpu_us(lambda _: shop), await cpu_us(lambda n: shop.using(key=f"order-{n}")))
-            for _ in range(KEYS_ROUNDS)
-        ]
-    plain_us, keyed_us = map(statistics.median, zip(*rounds))
-    ratio = statistics.median(keyed / plain for plain, keyed in rounds)
-    print(json.dumps({"plain_us": plain_us, "keyed_us": keyed_us, "ratio": ratio}), flush=True)
-
-
-if sys.argv[1] == "keys":
-    asyncio.run(keys(*sys.argv[2:]))
-elif sys.argv[1] == "timers":
-    timers(*sys.argv[2:])
-elif sys.argv[1] == "snapshot":
+if sys.argv[1] == "snapshot":
     snapshot(*sys.argv[2:])
 elif sys.argv[1] == "examples":
     examples(*sys.argv[2:])

@@ -2,7 +2,6 @@
 """A mesh whose replicas keep a replicated log."""
 
 import contextlib
-import json
 import shutil
 
 from support import build, env
@@ -119,17 +118,15 @@ def log_with(text):
 class BusyLog(Log):
     """alpha, bravo and charlie keep a state of so many MiB, while 16 clients append without a pause. No append may fail."""
 
-    def __init__(self, mib=1, witness=False):
+    def __init__(self, mib=1):
         super().__init__(6)
         self._mib = mib
         self.keep(*self.names[:3])
-        if witness:
-            self.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
 
     def __enter__(self):
         self.begin(*self.names[:3])
         self._clients = self.spawn(env.BUILD / "bench" / "log_several", self.path, 16, 0, 1)
-        self.longest_pause_ms()
+        self._wait_for_appends()
         self.wait_complete()
         return super().__enter__()
 
@@ -147,22 +144,18 @@ class BusyLog(Log):
                 ),
             )
 
-    def longest_pause_ms(self, since=0):
-        """In which no append was acknowledged, from this second of the clients on."""
-        seconds, now = self.seconds, self.seconds()
+    def _wait_for_appends(self):
+        """Until the clients have appended for a whole second. They print a line for each second."""
+        lines = len(self._clients.out.all())
         wait_until(
-            lambda: seconds() > now + 1 or self._clients.code is not None,
+            lambda: len(self._clients.out.all()) > lines + 1 or self._clients.code is not None,
             30,
             "the present second is over",
         )
         assert self._clients.code is None, self._clients.err.text()
-        return max(json.loads(line)["pause_us"] for line in self._clients.out.all()[since:]) / 1000
-
-    def seconds(self):
-        return len(self._clients.out.all())
 
     def finish(self):
-        self.longest_pause_ms()
+        self._wait_for_appends()
         for name in self.running():
             self.kill(name)
 
@@ -186,16 +179,6 @@ def replace_each_machine(log):
     log.keep("delta", "echo", "foxtrot")
     log.begin("foxtrot")
     log.reload()
-
-
-def kill_either_machine(log):
-    """By kill -9, one after the other. The other one has everything, unless the machine is busy."""
-    for name in "alpha", "bravo":
-        log.longest_pause_ms()
-        log.kill(name)
-        log.longest_pause_ms()
-        log.begin(name)
-        log.wait_complete()
 
 
 def texts(lines):

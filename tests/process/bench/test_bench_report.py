@@ -10,7 +10,7 @@ import pytest
 from support import env, python
 
 sys.path.append(str(env.ROOT))
-from bench.log import logs, schedules
+from bench.log import logs, stalls
 from bench.report import logs as report_logs
 from bench.report import mesh as report_mesh
 from bench.report import pages
@@ -62,6 +62,13 @@ def leads(page):
     return page.split("**Where another system is ahead:**\n\n")[1].split("\n\n")[0].splitlines()
 
 
+def goals():
+    """The cells of each row in the table of goals."""
+    text = pages.GOALS_PAGE.read_text(encoding="utf-8").split("<!-- goals -->")[1]
+    lines = text.split("<!-- end of goals -->")[0].strip().splitlines()[2:]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]
+
+
 @pytest.mark.quick
 def test_a_higher_median_rate_is_ahead(write):
     page = write(
@@ -101,10 +108,10 @@ def test_a_slow_size_of_entries_misses_its_goal(write):
         ],
     )
     assert "60.00 (60.00–60.00)" in page
-    assert "**no**" in pages.GOALS_PAGE.read_text(encoding="utf-8")
+    assert [row[3:5] for row in goals()] == [["15.0", "**no**"], ["–", "not measured"]]
 
 
-def test_a_baseline_of_broadcasts_is_ahead(write):
+def test_a_baseline_of_broadcasts_is_ahead_unless_it_is_the_floor(write):
     page = write(
         report_mesh.broadcasts,
         [
@@ -119,12 +126,17 @@ def test_a_baseline_of_broadcasts_is_ahead(write):
                 "p50_us": p50_us,
                 "p99_us": 9,
             }
-            for system, rate, p50_us in (("zmqnet", 2, 4), ("raw_tcp", 4, 1), ("raw_zmq", 1, 8))
+            for system, rate, p50_us in (
+                ("zmqnet", 2, 4),
+                ("raw_zmq", 4, 1),
+                ("router", 1, 8),
+                ("raw_tcp", 9, 1),
+            )
         ],
     )
     assert leads(page) == [
-        "- `raw_tcp`, with 1 client: more broadcasts, by a factor of 2.00 (2.00–2.00)",
-        "- `raw_tcp`, with 1 client: a lower median, by a factor of 4.00 (4.00–4.00)",
+        "- `raw_zmq`, with 1 client: more broadcasts, by a factor of 2.00 (2.00–2.00)",
+        "- `raw_zmq`, with 1 client: a lower median, by a factor of 4.00 (4.00–4.00)",
     ]
 
 
@@ -190,9 +202,18 @@ def test_one_part_removes_the_figures_of_earlier_versions_only(write, tmp_path):
     assert write(report_logs.clients, [], "90.1.1").count("<sub>") == 2
     assert (tmp_path / "bench-latency.svg").exists()
     page = write(report_logs.embedded, [], "90.2.0")
-    assert page.count("<sub>") == pages.GOALS_PAGE.read_text(encoding="utf-8").count("<sub>") == 1
+    assert page.count("<sub>") == 1
+    assert [row[0] for row in goals()] == ["embedded"]
     assert ".svg" not in page and not (tmp_path / "bench-latency.svg").exists()
 
 
-def test_schedules_finds_its_mutants():
-    assert {name.split("_")[0] for name in schedules.mutants()} == {"kv", "tally"}
+def test_a_part_replaces_only_its_own_goals(write):
+    for part in report_logs.embedded, report_logs.clients, report_logs.embedded:
+        write(part, [])
+    assert [row[0] for row in goals()] == ["clients", "embedded"]
+
+
+def test_a_slow_call_counts_for_the_cause_of_its_stall():
+    slow = [(1, 3), (2, 4), (10, 12), (11, 13), (12.5, 14), (20, 21)]
+    causes = {"first": [(1.2, 1.4)], "second": [(3, 4), (10, 10.5)]}
+    assert stalls.count_by_cause(slow, causes) == {"first": 2, "second": 3}
