@@ -63,7 +63,7 @@ def main():
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    zmqnet = [ROOT / "build/zmqnet", "-p", "data/peers.json"]
+    zmqnet = [ROOT / "build/zmqnet", "--data", "data"]
     commands = {
         "export to SQLite": [*zmqnet, "export", "out.db"],
         "export to JSON Lines": [*zmqnet, "export", "out.jsonl"],
