@@ -24,9 +24,10 @@
 
 #define ZN_PROTOCOL_HEADER_BYTES (8 + 1 + 8)
 
-/* Types below 64 are retired, and must not be used again. */
+/* Types below 96 are retired, and must not be used again. Earlier versions used them for messages
+ * with other fields, which this version would misread. */
 enum zn_protocol_message_type {
-    ZN_PROTOCOL_MSG_RAFT = 64, /* the body is one of raft/codec.h */
+    ZN_PROTOCOL_MSG_RAFT = 96, /* the body is one of raft/codec.h */
     ZN_PROTOCOL_MSG_DISCOVER,
     ZN_PROTOCOL_MSG_DISCOVER_RESPONSE,
     ZN_PROTOCOL_MSG_PROPOSE,

@@ -1458,7 +1458,7 @@ static struct zn_metadata metadata_of(int i)
 
 static void post_vote(struct zn_task *task)
 {
-    uint8_t vote[17 + 7 * 8] = {[8] = 64, [17] = 2, [17 + 8] = 1}; /* as in raft/codec.c */
+    uint8_t vote[17 + 7 * 8] = {[8] = 96, [17] = 2, [17 + 8] = 1}; /* as in raft/codec.c */
     uint64_t number = metadata_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
@@ -2128,7 +2128,7 @@ LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
 
 static void post_retired_type(struct zn_task *task)
 {
-    const uint8_t ask[17 + 8] = {[8] = 33, [17] = 1};
+    const uint8_t ask[17 + 16 * 8] = {[8] = 67, [17] = 1}; /* a Propose of 0.4.0 */
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof ask);
     (void)task;
@@ -2145,5 +2145,5 @@ LOG(a_message_of_a_retired_type_is_reported_and_dropped)
     seat_start(CHARLIE);
     AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
     assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
-    AWAIT(strstr(members[ALPHA].why, "refused a malformed message of type 33 from charlie"));
+    AWAIT(strstr(members[ALPHA].why, "refused a malformed message of type 67 from charlie"));
 }
