@@ -10,6 +10,7 @@
 #include "raft/internal.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 #include "base/array.h"
 #include "raft/limits.h"
@@ -54,13 +55,23 @@ void zn_raft_evict(struct zn_raft *r)
         zn_raft_log_compact(l, l->base + 1 + (evictable - l->base) / ZN_RAFT_LOG_QUARTERS);
 }
 
+/* The new part is not zeroed, because a large batch is rare, and touching all of its pages would
+ * stall the loop. */
+static bool resize_batch(struct zn_raft *r, uint32_t n)
+{
+    struct zn_raft_entry *batch = realloc(r->batch, n * sizeof *batch);
+    if (batch)
+        r->batch = batch;
+    return batch != NULL;
+}
+
 bool zn_raft_make_cell(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;
     if (zn_raft_log_has_cell(l) || zn_raft_log_available(l) == 0)
         return zn_raft_log_has_cell(l);
     uint32_t allocated = zn_array_capacity(l->allocated, l->allocated + 1, l->capacity);
-    return ZN_ARRAY_RESIZE(r->batch, l->allocated, allocated) && zn_raft_log_resize(l, allocated);
+    return resize_batch(r, allocated) && zn_raft_log_resize(l, allocated);
 }
 
 /* A cell stays free: a candidate has made one for its no-op. */
@@ -70,7 +81,7 @@ static void free_cells(struct zn_raft *r)
     uint32_t before = l->allocated;
     uint32_t allocated = zn_array_capacity(0, 2 * (uint32_t)(l->last - l->base) + 1, l->capacity);
     if (allocated < before && zn_raft_log_resize(l, allocated))
-        (void)ZN_ARRAY_RESIZE(r->batch, before, allocated);
+        (void)resize_batch(r, allocated);
 }
 
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
