@@ -181,18 +181,40 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
     return is_healthy;
 }
 
+static void begin(struct waiting *w, const struct zn_options *o)
+{
+    zn_text_free(&w->shards);
+    *w = (struct waiting){.views = zn_views_open(o)};
+    w->of = zmqnet_peers_count(w->views->peers);
+    if (o->quorum == ZMQNET_QUORUM_ALL)
+        w->need = w->of;
+    else if (o->quorum == ZMQNET_QUORUM_MAJORITY)
+        w->need = w->of / 2 + 1;
+    else
+        w->need = (size_t)o->quorum;
+}
+
+/* Without a peers file, the local replica supplies the list of replicas. That list changes, for
+ * example when the machine joins a cluster. */
+static bool has_list_changed(const struct zn_views *v)
+{
+    struct zn_local_replica local;
+    struct zmqnet_diag unread;
+    bool may_differ = v->answered == 0;
+    for (size_t i = 0; i < v->n; i++)
+        may_differ |= v->views[i].differs;
+    if (!v->o->asks_for_peers || !may_differ || zn_local_ask(v->o->local_data, &local, &unread))
+        return false;
+    bool has_changed = zmqnet_peers_hash(local.peers) != zmqnet_peers_hash(v->peers);
+    zmqnet_peers_free(&local.peers);
+    return has_changed;
+}
+
 int zn_cmd_wait(const struct zn_options *o)
 {
     uint64_t end_us = zn_clock_us() + o->timeout_us;
     static struct waiting w;
-    w.views = zn_views_open(o);
-    w.of = zmqnet_peers_count(w.views->peers);
-    if (o->quorum == ZMQNET_QUORUM_ALL)
-        w.need = w.of;
-    else if (o->quorum == ZMQNET_QUORUM_MAJORITY)
-        w.need = w.of / 2 + 1;
-    else
-        w.need = (size_t)o->quorum;
+    begin(&w, o);
     for (;;) {
         zn_views_query(w.views, QUERY_MS, end_us);
         if ((report_quorums(&w, false) >= wanted(&w) && log_is_healthy(&w, end_us)) ||
@@ -207,5 +229,7 @@ int zn_cmd_wait(const struct zn_options *o)
         }
         if (last)
             give_up(&w);
+        if (has_list_changed(w.views))
+            begin(&w, o);
     }
 }

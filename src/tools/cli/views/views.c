@@ -22,6 +22,9 @@
 struct zn_views *zn_views_open(const struct zn_options *o)
 {
     static struct zn_views v;
+    for (size_t i = 0; i < v.all; i++)
+        zmqnet_status_free(&v.views[i].status);
+    zmqnet_peers_free(&v.peers);
     v = (struct zn_views){.o = o, .peers = zn_command_peers(o, false)};
     zn_command_block_signals();
     v.node = zn_command_client(o, v.peers, NULL, true);

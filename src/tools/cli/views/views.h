@@ -52,7 +52,7 @@ struct zn_views {
 
 /* Loads the peers file, opens the client, and blocks SIGINT and SIGTERM. Queries go to all
  * replicas. If options->name is set, they go only to that replica, until the caller sets `n` to
- * `all`. Like the client, the views live until the process exits. */
+ * `all`. Like the client, the views live until the next call, or until the process exits. */
 struct zn_views *zn_views_open(const struct zn_options *o);
 /* Ask all replicas. Returns when each replica has answered or is known to be down, after a signal,
  * or at end_us. A replica has timeout_ms to answer, plus its network delay. Exits if no replica
