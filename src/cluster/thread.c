@@ -4,9 +4,12 @@
  * a join and a recovery keep it busy for long. Any other request that must wait is answered with
  * "again", and its caller repeats it.
  */
+#include <errno.h>
+
 #include "base/errors.h"
 #include "cluster/internal.h"
 #include "os/clock.h"
+#include "os/fs.h"
 
 #define SYNC_SOON_US (100 * ZN_MS) /* after a peer has changed */
 #define SYNC_AGAIN_US ZN_SECOND    /* while a machine is down, or has another document */
@@ -301,6 +304,15 @@ static void take_steps(struct zn_cluster *cluster, struct schedule *schedule)
         schedule->step_us = 0;
 }
 
+/* After a deletion of the file, the only copy of the machine's key may be in memory. */
+static void rewrite_deleted_file(struct zn_cluster *cluster)
+{
+    struct zmqnet_diag unread;
+    const struct zn_path path = zn_path_in(cluster->dir, ZN_MACHINE_FILE);
+    if (cluster->is_stored && zn_fs_access(path.text) != 0 && errno == ENOENT)
+        (void)zn_cluster_commit(cluster, &unread);
+}
+
 /* Returns when the thread next has something to do. */
 static uint64_t tend_cluster(struct zn_cluster *cluster, struct schedule *schedule, bool wants_sync)
 {
@@ -311,6 +323,7 @@ static uint64_t tend_cluster(struct zn_cluster *cluster, struct schedule *schedu
     if (state->standing == ZN_JOINED && zn_clock_us() >= schedule->sync_us) {
         bool do_all_agree = zn_sync(cluster, ZN_SYNC_BACKGROUND);
         watch_system_log(cluster);
+        rewrite_deleted_file(cluster);
         schedule->synced_us = zn_clock_us();
         schedule->sync_us = schedule->synced_us + (do_all_agree ? SYNC_IDLE_US : SYNC_AGAIN_US);
     }

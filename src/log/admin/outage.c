@@ -101,9 +101,9 @@ static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log 
     }
     ZN_ADVISE(
         f,
-        "Start every %s with a data directory and the same peers file. A new log needs all of "
-        "them, without the option `replace`. If one restores a backup, all must restore the "
-        "same backup.",
+        "Start every %s with a data directory, and with the same peers file if you use one. A new "
+        "log needs all of them, without the option `replace`. If one restores a backup, "
+        "all must restore the same backup.",
         r->log->shards.count > 0 ? "replica" : "member");
 }
 

@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from support import env
 from support.cluster import Cluster
 from support.log import Log
 from support.proc import zmqnet
@@ -343,3 +344,30 @@ def test_a_machine_repairs_its_file_from_the_copy(damaged):
         cluster.begin("bravo")
         cluster.append("one", at="bravo")
         assert "alphb" not in path.read_text()
+
+
+def test_a_running_machine_rewrites_its_deleted_key():
+    """Regression: the machine was healthy, but could not return after its next restart."""
+    with Cluster(2) as cluster:
+        cluster.form(2)
+        files = [cluster.dir / "bravo" / name for name in ("cluster.copy.json", "cluster.json")]
+        for path in files:
+            path.unlink()
+        wait_until(lambda: all(path.exists() for path in files), 60, "the files are back")
+        cluster.kill("bravo")
+        cluster.begin("bravo")
+        cluster.append("one", at="bravo")
+
+
+def test_wait_follows_a_machine_that_joins_meanwhile():
+    """Regression: `wait` kept the list from before the join, in which the machine was alone."""
+    with Cluster(2) as cluster:
+        cluster.create("alpha")
+        token = cluster.invite()
+        cluster.pause("alpha")
+        cluster.launch("bravo", "-n", "bravo", token=token)
+        wait = cluster.spawn(env.ZMQNET, "wait", "--log", "-t", "60s", "--data", "bravo")
+        wait_until(lambda: wait.out.matching("bravo +1/1"), 30, "`wait` has the first list")
+        cluster.resume("alpha")
+        assert wait.wait(70) == 0
+        assert wait.out.matching("bravo +2/2")
