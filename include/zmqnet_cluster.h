@@ -168,7 +168,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_join(const char *dir, const char *t
                                                   uint32_t timeout_ms, struct zmqnet_diag *diag);
 
 /* Wait until the machine is running, is a member, and is ready in its role in all of its logs. The
- * function also waits while no replica is running in `dir`. */
+ * function also waits while no replica is running in `dir`.
+ * Errors:
+ * ZMQNET_ECONFIG    the machine's release is refused, or its migration has failed */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_wait(const char *dir, uint32_t timeout_ms,
                                                   struct zmqnet_diag *diag);
 
@@ -246,8 +248,8 @@ struct zmqnet_recovery {
  * recovery   on success, receives the report. May be NULL.
  * Errors:
  * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader
- * ZMQNET_ECONFIG  a log is not open or has no source, or this release has neither the version of a
- *                 source nor the migrations from that version
+ * ZMQNET_ECONFIG  a log is not open or has no source, or this release cannot run on the data of a
+ *                 source. Pending migrations are rehearsed on a copy, and must succeed
  * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data
  * ZMQNET_EUNKNOWN check the machine before you repeat the call, because a second recovery from a
  *                 backup would undo the writes since the first one */

@@ -206,7 +206,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
  *                 run it again
  * ZMQNET_ECLOSED  a fatal event has stopped the log
  * ZMQNET_ECONFIG  the release cannot run on the data, or its migration has failed, and this replica
- *                 is the only voter
+ *                 is the only voter. The replica still runs. To keep reporting that problem in
+ *                 the health report, and to allow a recovery, call this function once more
  * ZMQNET_ECLASH   another replica runs under the same name
  * ZMQNET_ESTATE   another thread of the process is in this function
  * ZMQNET_ESYSTEM  the process has no free descriptors
@@ -443,6 +444,31 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_backup_open(zmqnet_backup **backup, const c
 /* Free *backup and set it to NULL. Does nothing if *backup is NULL.
  * Any thread. Does not block. */
 ZMQNET_API void zmqnet_backup_close(zmqnet_backup **backup);
+
+/* A backup in a directory. It is valid only during the callback that receives it. */
+struct zmqnet_backup_file {
+    const char *name; /* of the file, without the directory */
+    uint64_t bytes;   /* the size of the file */
+    /* The backup has the writes up to this time of the log, in microseconds since 1970. */
+    uint64_t time_us;
+    uint64_t index; /* the last entry that the backup contains */
+};
+
+/* Call visit(file, arg) for each backup of a log in a directory, in any order. The function looks
+ * only at files whose names end with ".backup", and reads only their headers. It skips a file whose
+ * header cannot be read. A service stores the backups from before its upgrades in the subdirectory
+ * `upgrades` of its directory.
+ * dir        the directory, for example that of struct zmqnet_backup_schedule. A missing directory
+ *            counts as empty.
+ * log        the name of the log, which is the name of the service unless it was given another.
+ * diag       on failure, receives the problem. May be NULL.
+ * Returns 0, ZMQNET_EINVAL if `dir`, `log` or `visit` is NULL, or ZMQNET_ESYSTEM if the directory
+ * cannot be read.
+ * Any thread. Blocks while the headers are read. */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_backup_list(const char *dir, const char *log,
+                   void (*visit)(const struct zmqnet_backup_file *file, void *arg), void *arg,
+                   struct zmqnet_diag *diag);
 
 #ifdef __cplusplus
 }

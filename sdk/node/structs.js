@@ -12,8 +12,8 @@ addon.setFactories({
     order(kind, number, functionNumber, attempt, id, body) {
         return { kind, number, functionNumber, attempt, id, body };
     },
-    request(body, term, index, timeUs, timeoutMs, authority) {
-        return { body, term, index, timeUs, timeoutMs, authority };
+    request(body, term, index, logId, timeUs, timeoutMs, authority) {
+        return { body, term, index, logId, timeUs, timeoutMs, authority };
     },
     result(status, cause, why, id, index, code, reply) {
         return { status, cause, why, id, index, code, reply };

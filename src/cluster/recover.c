@@ -20,7 +20,7 @@
 #include "os/entropy.h"
 
 #define CHUNK_BYTES (1u << 20)
-#define ELECTION_US (5 * ZN_SECOND) /* a running majority gets this long to elect a leader */
+#define ELECTION_US (5 * ZN_SECOND) /* for which a recovery waits for a change of leader */
 
 struct recovering {
     struct zn_cluster *cluster;
@@ -95,12 +95,17 @@ static int check_need(struct recovering *r)
                                 "the machines could not be asked in time. Nothing was changed");
         if (r->backup)
             return 0;
-        if (zn_view_has_leaders(&cluster->view))
+        /* A majority needs a moment to elect a leader, and a leader needs a moment to notice that
+         * it has lost its majority. */
+        bool has_leaders = zn_view_has_leaders(&cluster->view);
+        bool is_settled =
+            has_leaders == zn_view_has_majorities(&cluster->view) || zn_clock_us() >= until_us;
+        if (is_settled && has_leaders)
             return zn_error_set(r->diag, ZMQNET_ESTATE,
                                 "the cluster still has a majority, so it needs no recovery. To "
                                 "replace a dead machine, remove it. To return to older data, pass "
                                 "a backup");
-        if (!zn_view_has_majorities(&cluster->view) || zn_clock_us() >= until_us)
+        if (is_settled)
             return 0;
         (void)zn_cluster_pause(cluster, 4 * ZN_REPEAT_US);
     }
@@ -111,8 +116,7 @@ static int check_need(struct recovering *r)
 static int refuse_file(const struct recovering *r, const char *path, const struct zn_fault *fault)
 {
     return zn_error_set_for_path(r->diag, ZMQNET_ECONFIG, path,
-                                 " cannot be used: %s. Nothing was changed. Pass a backup that "
-                                 "`zmqnet inspect` reports as valid",
+                                 " cannot be used: %s. Nothing was changed. Use another backup",
                                  fault->what);
 }
 
@@ -142,7 +146,8 @@ static int check_source(struct recovering *r, size_t log, const char *origin, ui
     *index = rc == 0 ? reader.header.of.index : 0;
     zn_snapshot_close(&reader);
     if (rc == 0 && actor->extension)
-        rc = actor->extension->check_backup(path.text, r->diag, actor->extension->arg);
+        rc = actor->extension->check_backup(path.text, is_cancelled, r, r->diag,
+                                            actor->extension->arg);
     r->has_source[log] = rc == 0;
     return rc;
 }
@@ -231,7 +236,7 @@ static int use_given_backups(struct recovering *r)
         return 0;
     return zn_error_set_for_path(r->diag, ZMQNET_ECONFIG, r->backup,
                                  " has no backup of a service that this machine runs. Pass one "
-                                 "backup file, or a directory from `zmqnet backup --all`");
+                                 "backup file, or a directory with the backups of all services");
 }
 
 static int fetch_from_survivors(struct recovering *r, size_t log, zmqnet_node *client,
@@ -312,7 +317,7 @@ static int check_all_are_open(const struct recovering *r)
                         "the cluster has data of %s, which this program has not opened, and which "
                         "the recovery would therefore lose. Nothing was changed. Recover from a "
                         "program that opens all services. If that service is no longer needed, "
-                        "remove it with `zmqnet remove`",
+                        "remove its log",
                         zn_name_phrase("log", closed.at[0]).text);
 }
 

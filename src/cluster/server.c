@@ -93,6 +93,9 @@ static void serve_sync(struct zn_cluster *cluster, const struct zn_manager_messa
     answer_with(cluster, m, answer);
 }
 
+/* In this state, the open logs may still have the data that is being replaced. */
+static const char STILL_CHANGING[] = "the machine is still joining or recovering";
+
 /* Returns why zmqnet_cluster_wait() must go on waiting, or NULL. */
 static const char *find_unreadiness(struct zn_cluster *cluster)
 {
@@ -102,7 +105,7 @@ static const char *find_unreadiness(struct zn_cluster *cluster)
     zn_mutex_unlock(&cluster->shared.lock);
     if (cluster->shown.suspension != ZN_SUSPEND_NOTHING || state != ZMQNET_CLUSTER_MEMBER)
         return state == ZMQNET_CLUSTER_FENCED ? "the machine no longer belongs to its cluster"
-                                              : "the machine is still joining or recovering";
+                                              : STILL_CHANGING;
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     enum zmqnet_role role =
         zn_document_role(document, (size_t)zn_document_find(document, status->name));
@@ -118,6 +121,18 @@ static const char *find_unreadiness(struct zn_cluster *cluster)
     return log.ready && zn_status_member(&log, status->name).role == role
                ? NULL
                : "the machine has no contact with a majority of the cluster";
+}
+
+/* Returns why the machine's release will not become ready by waiting, or NULL. */
+static const char *find_unfit_release(struct zn_cluster *cluster)
+{
+    const zmqnet_status *status = zn_node_own_status(cluster->node);
+    for (const struct zmqnet_raft_status *log = status->logs; log < status->logs + status->logs_n;
+         log++)
+        if (!log->ready &&
+            (strcmp(log->standing, "failed") == 0 || strcmp(log->standing, "refused") == 0))
+            return log->standing_reason;
+    return NULL;
 }
 
 /* ---- requests for the thread ---- */
@@ -160,8 +175,12 @@ static bool serve_local(struct zn_cluster *cluster, const struct zn_manager_mess
                                       "grant",  "revoke", "recover", NULL};
     if (strcmp(op, "wait") == 0) {
         const char *why = find_unreadiness(cluster);
-        conclude(cluster, m, why ? ZN_VERDICT_WAITS : ZN_VERDICT_DONE, ZMQNET_EUNKNOWN,
-                 why ? why : "");
+        const char *unfit = why && why != STILL_CHANGING ? find_unfit_release(cluster) : NULL;
+        if (unfit)
+            conclude(cluster, m, ZN_VERDICT_REFUSED, ZMQNET_ECONFIG, unfit);
+        else
+            conclude(cluster, m, why ? ZN_VERDICT_WAITS : ZN_VERDICT_DONE, ZMQNET_EUNKNOWN,
+                     why ? why : "");
         return true;
     }
     if (!is_one_of(op, ops) ||

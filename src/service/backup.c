@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Loads the records of a service's backup, as a restore would. */
+/* Lists the backups of a service, and loads the records of a backup as a restore would. */
 #include "service/backup.h"
 
 #include <errno.h>
@@ -204,4 +204,51 @@ void zmqnet_backup_close(zmqnet_backup **shown)
         zn_records_clear(&backup->records);
     free(backup);
     *shown = NULL;
+}
+
+/* ---- listing ---- */
+
+struct listing {
+    int dir;
+    const char *log;
+    void (*visit)(const struct zmqnet_backup_file *file, void *arg);
+    void *arg;
+};
+
+static void list_if_backup(const char *name, void *arg)
+{
+    const struct listing *listing = arg;
+    const char *suffix = strrchr(name, '.');
+    struct zn_snapshot_reader reader;
+    struct zn_fault fault;
+    if (!suffix || strcmp(suffix, ZN_BACKUP_SUFFIX) != 0)
+        return;
+    bool is_listed = zn_snapshot_open_named(&reader, listing->dir, name, &fault) == 0 &&
+                     zn_snapshot_begin_payload(&reader, &fault) == 0 &&
+                     strcmp(reader.label.log, listing->log) == 0;
+    const struct zmqnet_backup_file file = {name, reader.header.of.bytes, reader.label.time_us,
+                                            reader.header.of.index};
+    zn_snapshot_close(&reader);
+    if (is_listed)
+        listing->visit(&file, listing->arg);
+}
+
+int zmqnet_backup_list(const char *dir, const char *log,
+                       void (*visit)(const struct zmqnet_backup_file *file, void *arg), void *arg,
+                       struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag unread;
+    if (!diag)
+        diag = &unread;
+    *diag = (struct zmqnet_diag){0};
+    if (!dir || !log || !visit)
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "zmqnet_backup_list: dir, log and visit must not be NULL");
+    struct listing listing = {zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY), log, visit, arg};
+    if (listing.dir < 0 && errno == ENOENT)
+        return 0;
+    if (listing.dir < 0 || zn_fs_list(listing.dir, list_if_backup, &listing) != 0)
+        zn_error_set_for_path(diag, ZMQNET_ESYSTEM, dir, " cannot be read: %s", strerror(errno));
+    zn_fs_close(&listing.dir);
+    return diag->code;
 }

@@ -135,30 +135,48 @@ static bool has_data(zmqnet_txn *txn, void *arg)
     return zn_census_finds_data(&store);
 }
 
-static int check_backup(const char *path, struct zmqnet_diag *diag, void *arg)
+static int check_version(struct zn_service_driver *driver, uint32_t version,
+                         struct zmqnet_diag *diag)
+{
+    const struct zn_release_options *release = &driver->core.release.options;
+    const char *name = driver->raft->actor->options->name;
+    if (version > release->version)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the data of %s has the version %u, but this release runs only on "
+                            "version %u. Upgrade this machine first, or use an older backup",
+                            name, version, release->version);
+    if (version != 0 && version < release->oldest_version)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the data of %s has the version %u, but this release can migrate only "
+                            "from version %u. Use a newer backup, or an older release",
+                            name, version, release->oldest_version);
+    return 0;
+}
+
+static int check_backup(const char *path, bool (*is_cancelled)(void *arg), void *cancel_arg,
+                        struct zmqnet_diag *diag, void *arg)
 {
     struct zn_service_driver *driver = arg;
-    struct zn_rollout_report report;
+    struct zmqnet_diag why;
     zmqnet_backup *backup;
     int rc = zmqnet_backup_open(&backup, path, diag);
     if (rc != 0)
         return rc;
     const struct zn_store store = zn_core_store(&driver->core, backup->txn);
     uint32_t version = zn_core_manifest_version(&store);
+    rc = check_version(driver, version, diag);
+    if (rc == 0 && version != 0 && version < driver->core.release.options.version &&
+        zn_rollout_driver_rehearse(driver->rollout, backup->txn->tree, version, is_cancelled,
+                                   cancel_arg, &why) != 0)
+        rc = zn_error_set(diag, why.code,
+                          "this release cannot upgrade that data of %s: %.300s. Nothing was "
+                          "changed. %s",
+                          driver->raft->actor->options->name, why.text,
+                          why.code == ZMQNET_ECONFIG
+                              ? "Use another backup, or the release that wrote the data"
+                              : "Repeat the call later");
     zmqnet_backup_close(&backup);
-    zn_service_driver_report(driver, &report);
-    if (version > report.release_version)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the data of %s has the version %u, but this release runs only on "
-                            "version %u. Upgrade this machine first, or use an older backup",
-                            driver->raft->actor->options->name, version, report.release_version);
-    if (version != 0 && version < driver->core.release.options.oldest_version)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the data of %s has the version %u, but this release can migrate only "
-                            "from version %u. Use a newer backup, or an older release",
-                            driver->raft->actor->options->name, version,
-                            driver->core.release.options.oldest_version);
-    return 0;
+    return rc;
 }
 
 static void on_note(enum zmqnet_level level, const char *id, const char *text, void *arg)

@@ -34,6 +34,7 @@ struct service {
 
     pthread_mutex_t lock;       /* protects the remaining members */
     struct zmqnet_diag failure; /* why the service cannot continue; code 0: it can */
+    struct zmqnet_diag unfit;   /* why its release cannot run, until that has been reported */
     int wake_fd;                /* the pipe of zmqnet_service_run(), or -1 outside of that call */
 };
 
@@ -55,16 +56,21 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
 }
 
 /* Returns whether zmqnet_service_run() is waiting, and so reports the failure. */
-static bool fail(struct service *service, int code, const char *text)
+static bool report(struct service *service, struct zmqnet_diag *to, int code, const char *text)
 {
     zn_mutex_lock(&service->lock);
-    if (service->failure.code == 0)
-        zn_error_set(&service->failure, code, "%s", text);
+    if (to->code == 0)
+        zn_error_set(to, code, "%s", text);
     bool is_awaited = service->wake_fd >= 0;
     if (is_awaited)
         (void)zn_pipe_write(service->wake_fd, "", 1);
     zn_mutex_unlock(&service->lock);
     return is_awaited;
+}
+
+static bool fail(struct service *service, int code, const char *text)
+{
+    return report(service, &service->failure, code, text);
 }
 
 static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
@@ -77,9 +83,10 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
         print_line(service, zmqnet_raft_event_name(event->kind), event->text);
 }
 
-static void on_release_failure(const char *why, void *service)
+static void on_release_failure(const char *why, void *arg)
 {
-    (void)fail(service, ZMQNET_ECONFIG, why);
+    struct service *service = arg;
+    (void)report(service, &service->unfit, ZMQNET_ECONFIG, why);
 }
 
 static void on_node_event(zmqnet_node *node, const struct zmqnet_event *event, void *arg)
@@ -282,6 +289,9 @@ static int set_wake_fd(struct service *service, int fd, struct zmqnet_diag *diag
     service->wake_fd = fd;
     if (service->failure.code != 0)
         *diag = service->failure;
+    else if (service->unfit.code != 0)
+        *diag = service->unfit;
+    service->unfit.code = 0;
     zn_mutex_unlock(&service->lock);
     return diag->code;
 }

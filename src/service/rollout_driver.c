@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/errors.h"
+#include "base/parse.h"
 #include "log/actor/schedule.h"
 #include "log/backup/schedule.h"
 #include "log/calls/proposals.h"
@@ -23,6 +24,7 @@
 #define TURN_US (50 * ZN_MS)
 #define TRIM_US (250 * ZN_MS)
 #define CLONE_TIMEOUT_MS 2000
+#define REHEARSAL_POLL_US (100 * ZN_MS)
 #define BACKUPS_DIRECTORY "upgrades" /* beside the log's data directory */
 #define BACKUPS_KEPT 2
 
@@ -42,6 +44,16 @@ struct job {
     struct zn_backup_facts backup;
     struct zn_tree_diff *diff; /* the result of a migration, or a result that is no longer needed */
     struct zn_writer why;
+};
+
+/* A migration of a backup's records. It runs in the thread of the jobs, because a release's
+ * callbacks must not run concurrently. While it runs, only its progress may be read. */
+struct rehearsal {
+    enum { REHEARSAL_NONE, REHEARSAL_WANTED, REHEARSAL_RUNNING } state;
+    struct zn_migration migration;
+    struct zn_tree records;
+    bool has_passed;
+    struct zn_writer why; /* unless it has passed */
 };
 
 struct zn_rollout_driver {
@@ -72,6 +84,7 @@ struct zn_rollout_driver {
     bool has_news; /* the rollout needs a turn */
     enum { JOB_IDLE, JOB_CLONING, JOB_READY, JOB_RUNNING } job_state;
     struct zn_tree_diff *result;
+    struct rehearsal rehearsal;
     bool is_detached;
 };
 
@@ -155,7 +168,17 @@ static void on_read(int status, void *arg)
 
 /* ---- the thread of the jobs ---- */
 
-static void call_release(void *arg)
+static void call_as_release(const struct zn_rollout_driver *driver, void (*work)(void *arg),
+                            void *arg)
+{
+    const struct zn_runner_hook *runner = &driver->options.runner;
+    if (runner->run)
+        runner->run(work, arg, runner->arg);
+    else
+        work(arg);
+}
+
+static void compare_or_migrate(void *arg)
 {
     struct zn_rollout_driver *driver = arg;
     struct zn_rollout *rollout = &driver->rollout;
@@ -170,17 +193,13 @@ static void call_release(void *arg)
 /* Returns the arguments for zn_rollout_job_ended(). */
 static int do_job(struct zn_rollout_driver *driver, struct zmqnet_diag *diag, struct zn_slice *why)
 {
-    const struct zn_runner_hook *runner = &driver->options.runner;
     struct job *job = &driver->job;
     if (job->kind == ZN_JOB_BACK_UP) {
         int rc = zn_backup_schedule_take(driver->backups, &job->backup, diag);
         *why = zn_slice_of(diag->text);
         return rc;
     }
-    if (runner->run)
-        runner->run(call_release, driver, runner->arg);
-    else
-        call_release(driver);
+    call_as_release(driver, compare_or_migrate, driver);
     if (job->kind == ZN_JOB_COMPARE) {
         *why = zn_writer_slice(&driver->rollout.comparison.text);
         return driver->rollout.comparison.code;
@@ -204,6 +223,27 @@ static void run_job(void *arg)
     if (job->diff)
         driver->result = job->diff;
     job->diff = NULL;
+    driver->job_state = JOB_IDLE;
+    zn_cond_broadcast(&driver->changed);
+    zn_mutex_unlock(&driver->lock);
+}
+
+static void rehearse(void *arg)
+{
+    struct rehearsal *rehearsal = arg;
+    struct zn_tree_diff *diff =
+        zn_migration_run(&rehearsal->migration, rehearsal->records, &rehearsal->why);
+    rehearsal->records = (struct zn_tree){0};
+    rehearsal->has_passed = diff != NULL;
+    zn_tree_diff_free(&diff);
+}
+
+static void run_rehearsal(void *arg)
+{
+    struct zn_rollout_driver *driver = arg;
+    call_as_release(driver, rehearse, &driver->rehearsal);
+    zn_mutex_lock(&driver->lock);
+    driver->rehearsal.state = REHEARSAL_NONE;
     driver->job_state = JOB_IDLE;
     zn_cond_broadcast(&driver->changed);
     zn_mutex_unlock(&driver->lock);
@@ -303,6 +343,12 @@ static void prepare_job(struct zn_rollout_driver *driver, const struct zn_extens
         driver->job_state = JOB_READY;
         return;
     }
+    if (driver->rehearsal.state == REHEARSAL_WANTED) {
+        driver->rehearsal.state = REHEARSAL_RUNNING;
+        driver->rehearsal.migration.bytes_max = log->records_bytes_max;
+        driver->job_state = JOB_READY;
+        return;
+    }
     job->kind = zn_rollout_take_job(rollout);
     if (job->kind == ZN_JOB_BACK_UP) {
         job->backup =
@@ -397,6 +443,7 @@ bool zn_rollout_driver_turn(struct zn_rollout_driver *driver,
     bool starts_job = driver->job_state == JOB_READY && !driver->is_detached;
     if (starts_job)
         driver->job_state = JOB_RUNNING;
+    bool is_rehearsal = driver->rehearsal.state == REHEARSAL_RUNNING;
     const struct zn_rollout_report report = rollout->report;
     bool executes = report.standing == ZN_STANDING_EXECUTING;
     *state = (struct zn_extension_state){
@@ -409,7 +456,8 @@ bool zn_rollout_driver_turn(struct zn_rollout_driver *driver,
     zn_mutex_unlock(&driver->lock);
 
     if (starts_job)
-        zn_worker_submit(&driver->worker, &driver->job.queued, run_job, driver);
+        zn_worker_submit(&driver->worker, &driver->job.queued,
+                         is_rehearsal ? run_rehearsal : run_job, driver);
     log_change(driver, &report);
     driver->has_failed |= fails;
     if (fails && driver->options.fail)
@@ -456,6 +504,8 @@ int zn_rollout_driver_open(struct zn_rollout_driver **opened,
     zn_cond_init(&driver->changed);
     zn_worker_open(&driver->worker, zn_node_signal_mask(node), on_job_ended, driver);
     zn_rollout_open(&driver->rollout, options->core, driver->member);
+    driver->rehearsal.migration.core = options->core;
+    driver->rehearsal.migration.member = driver->member;
     const struct zn_release_options *release = &options->core->release.options;
     bool writes_backups = release->oldest_version < release->version && !release->skips_backup;
     int rc = writes_backups ? open_backups(driver, diag) : 0;
@@ -469,6 +519,60 @@ void zn_rollout_driver_report(struct zn_rollout_driver *driver, struct zn_rollou
     zn_mutex_lock(&driver->lock);
     *report = driver->rollout.report;
     zn_mutex_unlock(&driver->lock);
+}
+
+/* The caller holds the lock. Returns 0 once the rehearsal has ended, or the code of `diag`. */
+static int await_rehearsal(struct zn_rollout_driver *driver, uint32_t version,
+                           bool (*is_cancelled)(void *arg), void *arg, struct zmqnet_diag *diag)
+{
+    const struct rehearsal *rehearsal = &driver->rehearsal;
+    struct zn_migration_watch watch = {0};
+    char error[ZN_ROLLOUT_TEXT_BYTES] = "";
+    while (rehearsal->state != REHEARSAL_NONE) {
+        zn_mutex_unlock(&driver->lock);
+        bool must_end = is_cancelled(arg);
+        zn_mutex_lock(&driver->lock);
+        if (must_end || driver->is_detached)
+            return zn_error_set(diag, ZMQNET_ECLOSED, "its migration was interrupted");
+        if (error[0])
+            return zn_error_set(diag, ZMQNET_ECONFIG, "%s", error);
+        zn_cond_wait_for(&driver->changed, &driver->lock, REHEARSAL_POLL_US);
+        zn_migration_watch(&rehearsal->migration, &watch, version, REHEARSAL_POLL_US, error);
+    }
+    if (rehearsal->has_passed)
+        return 0;
+    const struct zn_slice why = zn_writer_slice(&rehearsal->why);
+    zn_error_set(diag, ZMQNET_ECONFIG, "%.*s", (int)why.n, why.n > 0 ? why.at : "");
+    zn_make_printable(diag->text);
+    return diag->code;
+}
+
+int zn_rollout_driver_rehearse(struct zn_rollout_driver *driver, const struct zn_tree *records,
+                               uint32_t version, bool (*is_cancelled)(void *arg), void *arg,
+                               struct zmqnet_diag *diag)
+{
+    struct rehearsal *rehearsal = &driver->rehearsal;
+    zn_mutex_lock(&driver->lock);
+    /* Such a migration may never return, and the rehearsal would wait for its thread. */
+    if (rehearsal->state != REHEARSAL_NONE || driver->rollout.job == ZN_JOB_MIGRATE) {
+        zn_mutex_unlock(&driver->lock);
+        return zn_error_set(diag, ZMQNET_ESTATE,
+                            "another migration is still running at this machine");
+    }
+    rehearsal->state = REHEARSAL_WANTED;
+    rehearsal->records = zn_tree_clone(records);
+    rehearsal->migration.time_us = zn_clock_read_us(CLOCK_REALTIME);
+    rehearsal->migration.version = 0;
+    rehearsal->migration.draft.is_cancelled = false;
+    announce_news(driver);
+    int rc = await_rehearsal(driver, version, is_cancelled, arg, diag);
+    rehearsal->migration.draft.is_cancelled = true;
+    if (rehearsal->state == REHEARSAL_WANTED) {
+        rehearsal->state = REHEARSAL_NONE;
+        zn_tree_free(&rehearsal->records); /* quick, because the caller still shares all nodes */
+    }
+    zn_mutex_unlock(&driver->lock);
+    return rc;
 }
 
 /* A child of fork() does not have the worker's thread, and the lock may be held for ever. */
@@ -485,6 +589,7 @@ void zn_rollout_driver_detach(struct zn_rollout_driver *driver)
     bool was_detached = driver->is_detached;
     driver->is_detached = true;
     driver->rollout.migration.draft.is_cancelled = true;
+    driver->rehearsal.migration.draft.is_cancelled = true;
     zn_mutex_unlock(&driver->lock);
     if (driver->backups && !was_detached)
         zn_backup_schedule_stop(driver->backups);
@@ -512,6 +617,8 @@ void zn_rollout_driver_close(struct zn_rollout_driver **opened)
     zn_tree_free(&driver->job.records);
     zn_tree_diff_free(&driver->job.diff);
     zn_tree_diff_free(&driver->result);
+    zn_tree_free(&driver->rehearsal.records);
+    zn_bytes_free(&driver->rehearsal.why.bytes);
     zn_bytes_free(&driver->job.why.bytes);
     zn_bytes_free(&driver->encoded.bytes);
     zn_bytes_free(&driver->step.bytes);

@@ -48,6 +48,12 @@ bool zn_rollout_driver_turn(struct zn_rollout_driver *driver,
 /* ---- any thread ---- */
 
 void zn_rollout_driver_report(struct zn_rollout_driver *driver, struct zn_rollout_report *report);
+/* Runs the pending migrations on a clone of `records`, which have the data version `version`, and
+ * drops the result. Blocks until they have ended or stalled, or until is_cancelled(arg) is true.
+ * Only one thread at a time may call it. Returns 0, or the code of `diag`. */
+int zn_rollout_driver_rehearse(struct zn_rollout_driver *driver, const struct zn_tree *records,
+                               uint32_t version, bool (*is_cancelled)(void *arg), void *arg,
+                               struct zmqnet_diag *diag);
 /* Cancels the job, and waits for it. Afterwards the driver starts no step and no job. */
 void zn_rollout_driver_detach(struct zn_rollout_driver *driver);
 /* Call it after the log is closed. Sets *driver to NULL, which it may already be. */

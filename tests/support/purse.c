@@ -9,6 +9,7 @@
  *   FAULT      what the last migration does wrong until the file `fixed` exists: "fail", "crash",
  *              "hold" (waits for the lock of the file `gate`), "grow" or "forget" (the timers)
  *   NO_BACKUP  opts out of the backup before a publication
+ *   STAYS      keeps running if the release cannot run on the data
  *   BYTES_MAX  the size limit of the store
  *
  * A call begins with the version of its caller, as in "1 deposit 20":
@@ -203,18 +204,22 @@ int main(void)
         .query = query,
         .records_bytes_max = (uint64_t)setting("BYTES_MAX"),
     };
-    zmqnet_service *service = NULL;
-    zmqnet_http *http = NULL;
-    struct zmqnet_diag diag;
     const struct zmqnet_service_options options = {.core = setting("NO_CORE") ? NULL : &core};
-    int rc = zmqnet_service_open(&service, &log, &options, &diag);
-    if (rc == 0)
-        rc = zmqnet_http_open(&http, service->node, service->raft, service->http, NULL, &diag);
-    if (rc == 0)
-        rc = zmqnet_service_run(service, &diag);
-    if (rc != 0)
-        fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
-    zmqnet_service_close(&service);
-    zmqnet_http_close(&http);
+    int rc;
+    do {
+        zmqnet_service *service = NULL;
+        zmqnet_http *http = NULL;
+        struct zmqnet_diag diag;
+        rc = zmqnet_service_open(&service, &log, &options, &diag);
+        if (rc == 0 && service->http)
+            rc = zmqnet_http_open(&http, service->node, service->raft, service->http, NULL, &diag);
+        if (rc == 0 && (rc = zmqnet_service_run(service, &diag)) == ZMQNET_ECONFIG &&
+            setting("STAYS"))
+            rc = zmqnet_service_run(service, &diag);
+        if (rc != 0)
+            fprintf(stderr, "%s: %s\n", zmqnet_error_text(rc), diag.text);
+        zmqnet_service_close(&service);
+        zmqnet_http_close(&http);
+    } while (rc == ZMQNET_EREOPEN);
     return rc == 0 ? 0 : 1;
 }

@@ -86,6 +86,7 @@
     /* service.c; `variables` is process.env */                                                    \
     X(find_settings, findSettings)        /* services, options, variables */                       \
     X(find_log_defaults, findLogDefaults) /* variables */                                          \
+    X(list_backups, listBackups)          /* directory, log: [{ name, size, timeUs, index }] */    \
     X(check_directory, checkDirectory)    /* directory, services */                                \
     /* cluster.c; done(status, the result or the text of the error) follows */                     \
     X(operate, operate) /* operation, values, done */                                              \

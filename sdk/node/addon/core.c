@@ -57,8 +57,8 @@ napi_value core_request(napi_env env, const struct zmqnet_request *request)
 {
     return JS_CREATE(env, JS_REQUEST, text_or_bytes(env, request->body, request->body_bytes),
                      js_count(env, request->term), js_count(env, request->index),
-                     js_count(env, request->time_us), js_count(env, request->timeout_ms),
-                     js_number(env, request->authority));
+                     js_hex(env, request->log_id), js_count(env, request->time_us),
+                     js_count(env, request->timeout_ms), js_number(env, request->authority));
 }
 
 napi_value core_order(napi_env env, const struct zn_order *order)

@@ -17,7 +17,7 @@ export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
         if (host.isClosed) throw errorOf(STATUS.ECLOSED, "the service is closed");
         await host.awaitStart(timeout);
         const result = await operate(operation, { ...values, dataDir });
-        // The start takes longer the more data was copied. A failed migration prevents it.
+        // The start takes longer the more data was copied.
         if (deadline === Infinity)
             deadline = since + TIMEOUT_MS + START_FACTOR * (performance.now() - since);
         if (operation === "join") await awaitServing(host, dataDir, deadline, "has joined");
@@ -35,7 +35,10 @@ async function awaitServing(host, dataDir, deadline, done) {
             return await operate("wait", { dataDir, timeout: Math.min(left, SLICE_MS) });
         } catch (error) {
             // NeverSent: the old replica has stopped, and the new one has not started yet.
-            if (!["EUNKNOWN", "ENEVERSENT"].includes(error.kind)) throw error;
+            if (!["EUNKNOWN", "ENEVERSENT"].includes(error.kind)) {
+                error.message = `this machine ${done}, but it cannot serve: ${error.message}`;
+                throw error;
+            }
             if (left > SLICE_MS && !host.isClosed) continue;
             const text = `this machine ${done}, but it does not serve yet: ${error.message}`;
             throw errorOf(STATUS.EUNKNOWN, text);

@@ -39,6 +39,10 @@ class Context {
         return [this.term, this.index];
     }
 
+    get logId() {
+        return this.#ofCommand.logId;
+    }
+
     random() {
         return Math.random();
     }

@@ -331,6 +331,11 @@ export class Host {
             throw error;
         }
         if (replica.state === "member") this.#token = undefined;
+        // Unless somebody can act on the error, the replica stays. It then reports the problem in
+        // health(), and can recover from a backup.
+        const isOpening = this.#settings.waits && !this.#isReady;
+        if (replica.fatalObstacle && (isOpening || this.#election.hasPredecessor))
+            throw replica.fatalObstacle;
         // Unless an older worker takes it back, the replica stays, because its vote may be needed.
         if (!this.#isReady && replica.obstacle && this.#election.hasPredecessor)
             throw replica.obstacle;

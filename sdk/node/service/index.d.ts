@@ -276,6 +276,9 @@ export interface Context {
     /** A fencing token, which increases from command to command. Compare the terms first, and then
      * the indexes. */
     readonly token: readonly [term: number, index: number];
+    /** Identifies the log, as 16 hexadecimal digits. It changes with each restore and each
+     * recovery. A service that stores it can therefore notice that it may have lost writes. */
+    readonly logId: string;
     /** The same as `Math.random()`. */
     random(): number;
     /** The same as `crypto.randomUUID()`. */
@@ -456,6 +459,23 @@ export interface Operator {
      * it went back. Correct those clocks first. Timers that have fired and idempotency keys that
      * have expired are not restored. */
     resetClock(): Promise<number>;
+    /** Returns the service's backups on this machine, with the latest data first. These are the
+     * files `*.backup` in the directory of the option `backups`, and the backups from before the
+     * last upgrades. The call needs no running replica, and does not verify the files. */
+    backups(): Promise<BackupFile[]>;
+}
+
+/** A backup on this machine. Pass `path` to `openBackup()`, or to `cluster.recover()`. */
+export interface BackupFile {
+    path: string;
+    /** The backup has the writes up to this time of the log. */
+    time: Date;
+    /** The index of its last entry. */
+    index: number;
+    /** The size in bytes. */
+    size: number;
+    /** A migration has written the backup, so it has the previous release's data. */
+    isBeforeUpgrade: boolean;
 }
 
 /** A member of `tasks`. */

@@ -11,6 +11,7 @@ import {
 } from "../arguments.js";
 import { printError } from "../errors.js";
 import { makeCaller, operatorOf } from "./calls.js";
+import { backupsOf } from "./operator.js";
 import { clusterOf } from "./cluster.js";
 import { Definition } from "./definition.js";
 import { Host } from "./host.js";
@@ -152,7 +153,10 @@ export async function start(definitions, options) {
     return hosted.map((service) => ({
         ...callerOf(service, AUTHORITIES.ordinary),
         client: service.client,
-        operator: operatorOf(service, timeout),
+        operator: {
+            ...operatorOf(service, timeout),
+            backups: async () => backupsOf(service, settings.directory),
+        },
         cluster,
         get isReplica() {
             return host.isReplica;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* An operator's requests to the service core: docs/reference/service-protocol.md. */
+import { join } from "node:path";
+import { addon } from "../addon.cjs";
 import { OPERATOR_RULES, checkOptions } from "../arguments.js";
 import { writeInstant } from "./values.js";
 
@@ -31,6 +33,21 @@ async function* pagesOf(send, request) {
         yield page;
         ({ after } = page);
     } while (after);
+}
+
+/* `service` is from hostedOf(), and `directory` is its data directory. */
+export function backupsOf({ program, backups }, directory) {
+    const list = (dir, isBeforeUpgrade) =>
+        addon.listBackups(dir, program).map(({ name, timeUs, index, size }) => ({
+            path: join(dir, name),
+            time: new Date(timeUs / 1000),
+            index,
+            size,
+            isBeforeUpgrade,
+        }));
+    const files = list(join(directory, "upgrades"), true);
+    if (backups) files.push(...list(backups.dir, false));
+    return files.sort((a, b) => b.time - a.time || b.index - a.index);
 }
 
 /* `query` and `command` send a request, and return a promise of the parsed reply. */

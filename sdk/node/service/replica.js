@@ -118,6 +118,11 @@ export class RunningReplica {
         return this.#services.find(({ obstacle }) => obstacle)?.obstacle;
     }
 
+    /* Such an obstacle, if no other replica needs this one's vote. */
+    get fatalObstacle() {
+        return this.#services.find(({ isFatal }) => isFatal)?.obstacle;
+    }
+
     /* Of the services that this replica executes. */
     get schemas() {
         const known = this.#services.filter(({ schema, obstacle }) => schema && !obstacle);
@@ -229,6 +234,10 @@ class RunningService {
         return this.#report.why || STARTING;
     }
 
+    get isFatal() {
+        return Boolean(this.#report.isFatal);
+    }
+
     get hasData() {
         return this.#report.dataVersion > 0;
     }
@@ -241,8 +250,7 @@ class RunningService {
     /* As RunningReplica.tend(). */
     async tend() {
         this.#report = addon.rolloutReport(...this.runner.log) ?? this.#report;
-        const { why, isReady, isFatal } = this.#report;
-        if (isFatal) throw errorOf(STATUS.ECONFIG, why);
+        const { isReady } = this.#report;
         if (isReady && this.#isReviewDue()) await this.#review();
         // Calls need a quorum too, so the service is not ready until the schema could be read.
         this.isReady ||= Boolean(isReady && this.schema);

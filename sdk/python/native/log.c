@@ -113,10 +113,11 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
     struct log *log = arg;
     PyGILState_STATE gil = PyGILState_Ensure();
     PyObject *store = py_txn_begin(txn);
-    PyObject *result = PyObject_CallFunction(
-        log->execute, "NOKKKI", py_bytes(request->body, request->body_bytes), store,
-        (unsigned long long)request->time_us, (unsigned long long)request->term,
-        (unsigned long long)request->index, request->timeout_ms);
+    PyObject *result =
+        PyObject_CallFunction(log->execute, "NOKKKKI", py_bytes(request->body, request->body_bytes),
+                              store, (unsigned long long)request->time_us,
+                              (unsigned long long)request->term, (unsigned long long)request->index,
+                              (unsigned long long)request->log_id, request->timeout_ms);
     py_txn_end(store);
     int code = take_reply(log, result, reply, reply_bytes, ZMQNET_EABORTED);
     PyGILState_Release(gil);

@@ -135,6 +135,33 @@ static PyObject *read_backup(PyObject *module, PyObject *args)
     return succeed(result);
 }
 
+static void add_backup(const struct zmqnet_backup_file *file, void *list)
+{
+    PyGILState_STATE gil = PyGILState_Ensure();
+    if (*(PyObject **)list)
+        py_append(list,
+                  Py_BuildValue("NKKK", PyUnicode_DecodeFSDefault(file->name),
+                                (unsigned long long)file->bytes, (unsigned long long)file->time_us,
+                                (unsigned long long)file->index));
+    PyGILState_Release(gil);
+}
+
+/* list_backups(directory, log). The result has the members of each struct zmqnet_backup_file. */
+static PyObject *list_backups(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag;
+    const char *dir, *log;
+    int status;
+    if (!PyArg_ParseTuple(args, "ys", &dir, &log))
+        return NULL;
+    PyObject *files = PyList_New(0);
+    PY_BLOCKING(status = zmqnet_backup_list(dir, log, add_backup, &files, &diag));
+    if (status == 0 || !files)
+        return succeed(files);
+    Py_DECREF(files);
+    return fail(&diag);
+}
+
 /* Returns only the number. */
 static PyObject *default_records_limit(PyObject *module, PyObject *unused)
 {
@@ -148,6 +175,7 @@ bool py_add_service(PyObject *module)
         PY_METHOD("find_log_defaults", find_log_defaults, METH_NOARGS),
         PY_METHOD("check_directory", check_directory, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
+        PY_METHOD("list_backups", list_backups, METH_VARARGS),
         PY_METHOD("default_records_limit", default_records_limit, METH_NOARGS),
         {0},
     };

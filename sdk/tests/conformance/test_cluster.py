@@ -2,6 +2,7 @@
 """A service in a managed cluster: joining, leaving, keys and recovery, while its handles stay open."""
 
 import http.client
+import os
 import shutil
 import stat
 import subprocess
@@ -423,6 +424,112 @@ def test_a_recovery_from_a_backup_keeps_the_clients(machines):
     assert alpha.query(KEYS) == client.query(KEYS) == ["tea"]
     said(client, r'^followed \["tea"\]')
     assert add(client, "gin") == 2
+
+
+def test_a_command_can_tell_that_the_log_was_recovered(machines):
+    [alpha] = machines.cluster_of(1)
+    before = alpha.command(op.log_id())
+    bravo = machines.open("bravo", join=machines.invite(alpha))
+    assert bravo.command(op.log_id()) == before and int(before, 16) != 0
+    alpha.proc.kill()
+    bravo.cluster("recover", timeout=120)
+    assert bravo.command(op.log_id()) != before
+
+
+def test_a_leader_that_has_just_lost_its_majority_can_recover(machines):
+    """Regression: the recovery claimed that the cluster still had a majority."""
+    alpha, bravo = machines.cluster_of(2)
+    bravo.proc.kill()
+    assert not alpha.cluster("recover", timeout=120)["may_have_lost_writes"]
+
+
+# ---- a release that does not fit the data ----
+
+SHOP_2 = SHOP | {"version": 2}
+
+
+def test_a_backup_whose_migration_fails_is_refused(machines, mesh):
+    """Regression: the recovery replaced the data, and the replica then restarted for ever."""
+    [alpha] = machines.cluster_of(1)
+    assert alpha.ask("backup", path="old.backup")
+    alpha.close()
+    alpha = machines.open("alpha", SHOP_2)
+    bravo = machines.open("bravo", SHOP_2, join=machines.invite(alpha))
+    assert add(alpha, "rum") == 2
+
+    (mesh.dir / "broken-migration").touch()
+    error = fails("ECONFIG", alpha.cluster, "recover", backup="old.backup", timeout=120)
+    assert "the migration is broken" in error.text and "Nothing was changed" in error.text
+    assert add(bravo, "gin") == 3 and members(alpha) == ["alpha", "bravo"]
+
+    (mesh.dir / "broken-migration").unlink()
+    alpha.cluster("recover", backup="old.backup", timeout=120)
+    assert alpha.query(KEYS) == ["tea"]
+
+
+def test_a_release_that_is_refused_after_a_recovery_can_recover_again(machines):
+    [alpha] = machines.cluster_of(1)
+    assert add(alpha, "rum") == 2 and alpha.ask("backup", path="duplicates.backup")
+    alpha.command(op.delete("stock", "rum"))
+    alpha.close()
+    unique = SHOP | {"indexes": {"by_n": {"table": "stock", "fields": ["n"], "unique": True}}}
+    alpha = machines.open("alpha", unique)
+    assert alpha.ask("backup", path="good.backup")
+
+    error = fails("ECONFIG", alpha.cluster, "recover", backup="duplicates.backup", timeout=120)
+    assert "has recovered" in error.text and "an index cannot be built" in error.text
+    assert codes(alpha) == ["no_release", "release_refused"]
+    alpha.cluster("recover", backup="good.backup", timeout=120)
+    assert alpha.query(KEYS) == ["tea"]
+
+
+def test_a_sole_machine_that_does_not_wait_reports_its_failed_migration(machines, mesh):
+    machines.cluster_of(1)[0].close()
+    (mesh.dir / "broken-migration").touch()
+    alpha = machines.open("alpha", SHOP_2, wait=False)
+    wanted = ["no_release", "migration_failed"]
+    wait_until(lambda: codes(alpha) == wanted, 60, "the machine reports the failure")
+    assert status_of_write(alpha) == "ENOLEADER"
+    alpha.close()
+    assert add(machines.open("alpha"), "rum") == 2
+
+
+def test_the_previous_release_returns_to_the_backup_from_before_the_upgrade(machines):
+    machines.cluster_of(1)[0].close()
+    alpha = machines.open("alpha", SHOP_2)
+    assert add(alpha, "rum") == 2
+    alpha.close()
+
+    alpha = machines.open("alpha", wait=False)
+    wait_until(lambda: "no_release" in codes(alpha), 60, "the release is too old for the data")
+    [backup] = alpha.operator("backups")
+    assert backup["is_before_upgrade"]
+    alpha.cluster("recover", backup=backup["path"], timeout=120)
+    assert alpha.query(KEYS) == ["tea"]
+
+
+def test_the_operator_lists_only_the_backups_of_the_service(machines, mesh):
+    directory = mesh.dir / "backups"
+    alpha = machines.open("alpha", environment={"ZMQNET_BACKUPS": str(directory)})
+    [scheduled] = wait_until(lambda: alpha.operator("backups"), 60, "a scheduled backup")
+    assert add(alpha, "tea") == 1
+    index = alpha.ask("backup", path="backups/by-hand.backup")
+    other = machines.open("bravo", SHOP | {"name": "Rota"})
+    assert other.ask("backup", path="backups/other.backup")
+    shutil.copy(directory / "by-hand.backup", directory / "by-hand.txt")
+    (directory / "empty.backup").touch()
+    (directory / "directory.backup").mkdir()
+    os.mkfifo(directory / "pipe.backup")
+
+    latest, earlier = alpha.operator("backups")
+    assert latest["time"] > earlier["time"] > "2020"
+    path = directory / "by-hand.backup"
+    assert earlier == scheduled and not latest["is_before_upgrade"]
+    assert [latest[name] for name in ("path", "index", "size")] == [
+        str(path),
+        index,
+        path.stat().st_size,
+    ]
 
 
 # ---- a peers file ----

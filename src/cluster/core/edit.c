@@ -422,8 +422,8 @@ static enum zn_edit_verdict check_dormant_logs(const struct judging *j, uint64_t
         if ((log->dormant & leaving) && log->leader < 0)
             return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
                           "%s has data of %s, which its program has not opened. Open that service "
-                          "on all machines first. If the service is no longer needed, remove it at "
-                          "that machine with `zmqnet remove`",
+                          "on all machines first. If the service is no longer needed, remove its "
+                          "log at that machine",
                           j->edit->name, zn_name_phrase("log", log->name).text);
     return ZN_VERDICT_CHANGED;
 }

@@ -56,9 +56,11 @@ struct zn_extension {
 
     /* Returns whether the program has stored anything. Runs like the program's callbacks. */
     bool (*has_data)(zmqnet_txn *txn, void *arg);
-    /* Returns 0 if the program's release can run on the data of this backup, or can migrate that
-     * data. Otherwise returns the code of `diag`. Any thread; blocks. */
-    int (*check_backup)(const char *path, struct zmqnet_diag *diag, void *arg);
+    /* Returns 0 if the program's release can run on the data of this backup, or has migrated a copy
+     * of that data. Otherwise returns the code of `diag`. One thread at a time. Blocks until it is
+     * done, or until is_cancelled(cancel_arg) is true. */
+    int (*check_backup)(const char *path, bool (*is_cancelled)(void *arg), void *cancel_arg,
+                        struct zmqnet_diag *diag, void *arg);
 
     /* The remaining functions run in the loop, and must not block. */
 

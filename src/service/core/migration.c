@@ -369,3 +369,30 @@ struct zn_tree_diff *zn_migration_run(struct zn_migration *migration, struct zn_
     zn_tree_free(&records);
     return NULL;
 }
+
+void zn_migration_watch(const struct zn_migration *migration, struct zn_migration_watch *watch,
+                        uint32_t old_version, uint64_t elapsed_us,
+                        char error[ZN_ROLLOUT_TEXT_BYTES])
+{
+    uint32_t version = migration->version;
+    if (version == 0)
+        return;
+    uint64_t touches_n = migration->draft.touches_n;
+    watch->running_us += elapsed_us;
+    watch->stalled_us = touches_n == watch->touches_n ? watch->stalled_us + elapsed_us : 0;
+    watch->touches_n = touches_n;
+
+    const struct zn_release *release = &migration->core->release;
+    uint64_t stall_us = release->limits.migration_stall_us;
+    uint64_t passes_n = release->options.version - old_version + 1 + release->options.indexes_n;
+    uint64_t running_max_us =
+        2 * stall_us + ZN_MIGRATION_RECORD_US * passes_n * migration->records_n;
+    if (watch->stalled_us > stall_us)
+        snprintf(error, ZN_ROLLOUT_TEXT_BYTES,
+                 "migration %" PRIu32 " has failed: it has touched no record for %" PRIu64 " s",
+                 version, (uint64_t)(stall_us / ZN_SECOND));
+    else if (watch->running_us > running_max_us)
+        snprintf(error, ZN_ROLLOUT_TEXT_BYTES,
+                 "migration %" PRIu32 " has failed: it has not ended after %" PRIu64 " s", version,
+                 (uint64_t)(running_max_us / ZN_SECOND));
+}

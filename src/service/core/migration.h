@@ -55,6 +55,18 @@ struct zn_migration {
 struct zn_tree_diff *zn_migration_run(struct zn_migration *migration, struct zn_tree records,
                                       struct zn_writer *why);
 
+/* What the owner has seen of an attempt's progress. The owner zeroes it for each attempt. */
+struct zn_migration_watch {
+    uint64_t running_us, stalled_us, touches_n;
+};
+
+/* Counts `elapsed_us` for an attempt that another thread runs on data of `old_version`. If the
+ * attempt has stalled, or has run for too long, writes the reason to `error`. The time until the
+ * thread starts the attempt does not count. */
+void zn_migration_watch(const struct zn_migration *migration, struct zn_migration_watch *watch,
+                        uint32_t old_version, uint64_t elapsed_us,
+                        char error[ZN_ROLLOUT_TEXT_BYTES]);
+
 /* The result of comparing a release with the stored schema. */
 struct zn_comparison {
     int code;              /* 0, ZMQNET_CODE_NOT_YET to try again, or else the release is refused */

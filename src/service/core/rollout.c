@@ -159,32 +159,14 @@ static void cancel_job(struct zn_rollout *r)
         r->migration.draft.is_cancelled = true;
 }
 
-/* Rule 6. The job may first have to wait for its thread, which does not count. */
+/* Rule 6. */
 static void watch_progress(struct zn_rollout *r, uint64_t elapsed_us)
 {
     struct zn_own_attempt *attempt = &r->attempt;
-    const struct zn_migration *migration = &r->migration;
-    uint32_t version = migration->version;
-    if (r->job != ZN_JOB_MIGRATE || r->job_term == 0 || version == 0)
+    if (r->job != ZN_JOB_MIGRATE || r->job_term == 0)
         return;
-    uint64_t touches_n = migration->draft.touches_n;
-    attempt->running_us += elapsed_us;
-    attempt->stalled_us = touches_n == attempt->touches_n ? attempt->stalled_us + elapsed_us : 0;
-    attempt->touches_n = touches_n;
-
-    const struct zn_release_options *options = &r->release->options;
-    uint64_t stall_us = r->release->limits.migration_stall_us;
-    uint64_t passes_n = options->version - r->manifest.version + 1 + options->indexes_n;
-    uint64_t running_max_us =
-        2 * stall_us + ZN_MIGRATION_RECORD_US * passes_n * migration->records_n;
-    if (attempt->stalled_us > stall_us)
-        WRITE_TEXT(attempt->error,
-                   "migration %" PRIu32 " has failed: it has touched no record for %" PRIu64 " s",
-                   version, (uint64_t)(stall_us / ZN_SECOND));
-    else if (attempt->running_us > running_max_us)
-        WRITE_TEXT(attempt->error,
-                   "migration %" PRIu32 " has failed: it has not ended after %" PRIu64 " s",
-                   version, (uint64_t)(running_max_us / ZN_SECOND));
+    zn_migration_watch(&r->migration, &attempt->watch, r->manifest.version, elapsed_us,
+                       attempt->error);
     ZN_SOMETIMES(attempt->error[0], "a migration makes no progress");
     attempt->must_end |= attempt->error[0] != '\0';
 }
@@ -362,7 +344,7 @@ static void judge_failure(struct zn_rollout *r, const struct zn_attempts *attemp
     size_t n = strlen(report->why);
     if (report->is_fatal && r->facts.clock_us != 0) /* a sandbox has no clock, and no back-off */
         write_text(report->why + n, sizeof report->why - n,
-                   ". This release tries again if it is started after %" PRIu64 " s",
+                   ". This release can try again in %" PRIu64 " s",
                    (uint64_t)((report->retry_us + ZN_SECOND - 1) / ZN_SECOND));
 }
 

@@ -155,7 +155,8 @@ struct zn_rollout {
         enum zn_stage stage; /* LEADING, VALIDATED or BACKED_UP */
         bool must_end;
         char error[ZN_ROLLOUT_TEXT_BYTES]; /* why it must end; "" if that is not its own fault */
-        uint64_t running_us, stalled_us, touches_n, room_wait_us; /* rule 6 */
+        struct zn_migration_watch watch;   /* rule 6 */
+        uint64_t room_wait_us;
         bool has_room;
     } attempt;
     bool has_attempted;

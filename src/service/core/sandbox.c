@@ -103,6 +103,7 @@ zmqnet_result zn_sandbox_execute(struct zn_sandbox_release *release, struct zn_s
         .body_bytes = body.n,
         .term = sandbox->term,
         .index = ++sandbox->index,
+        .log_id = 1,
         .time_us = sandbox->time_us,
         .version = 1,
         .timeout_ms = ZMQNET_TIMEOUT_MAX_MS,

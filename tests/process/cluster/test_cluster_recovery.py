@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
 """A cluster continues with one machine, and fences the others."""
 
+import fcntl
 import json
 import shutil
 
 import pytest
 
-from support import env, ports
-from support.cluster import Counters
+from support import build, env, ports
+from support.cluster import Cluster, Counters
 from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
@@ -227,3 +228,72 @@ def test_machines_that_were_all_reverted_to_snapshots_recover():
 
 def sockets(directory, names):
     return [name for name in names if (env.ROOT / directory / name).is_socket()]
+
+
+# ---- a service in C with migrations ----
+
+
+class Purses(Cluster):
+    """The machine runs support/purse.c."""
+
+    def __init__(self):
+        super().__init__(1)
+
+    def deploy(self, version, **variables):
+        if self.running():
+            assert self.end("alpha") == 0
+        variables |= {"VERSION": str(version), "ZMQNET_DATA": "alpha", "ZMQNET_NAME": "alpha"}
+        program = build.program("purse.c", libraries=("-lzmqnet-http",))
+        self.adopt("alpha", self.spawn(program, extra_env=variables))
+
+    def balance(self):
+        assert self.at("alpha", "wait", "--log", "-t", "50s").code == 0
+        return self.at("alpha", "query", "balance", "-t", "40s").out.strip()
+
+    def upgrade(self):
+        """Returns the backup from before the upgrade, which has 20 euros."""
+        self.deploy(1)
+        self.balance()
+        self.append("1 deposit 20")
+        self.deploy(2)
+        self.balance()
+        self.append("2 deposit 5")
+        [backup] = (self.dir / "alpha/upgrades").iterdir()
+        return backup
+
+
+def test_a_recovery_rehearses_the_migrations():
+    with Purses() as cluster:
+        backup = cluster.upgrade()
+        cluster.deploy(2, FAULT="fail")
+        assert cluster.balance() == "2005 ct"
+        assert "migration 2 has failed" in cluster.fails("recover", backup)
+        assert cluster.balance() == "2005 ct" and not cluster.set_aside("alpha")
+        (cluster.dir / "fixed").touch()
+        cluster.operate("recover", backup)
+        assert cluster.balance() == "2000 ct"
+
+
+def test_the_timeout_of_a_recovery_ends_a_rehearsal_that_hangs():
+    with Purses() as cluster, (cluster.dir / "gate").open("w") as gate:
+        backup = cluster.upgrade()
+        fcntl.flock(gate, fcntl.LOCK_EX)
+        cluster.deploy(2, FAULT="hold")
+        before = cluster.balance()
+        wait_until(
+            lambda: "still running" in cluster.fails("recover", backup, "-t", "2s"),
+            60,
+            "a rehearsal has outlasted its recovery",
+        )
+        assert cluster.balance() == before and not cluster.set_aside("alpha")
+
+
+def test_the_previous_release_can_stay_to_undo_the_upgrade():
+    with Purses() as cluster:
+        backup = cluster.upgrade()
+        cluster.deploy(1, STAYS="1")
+        wait_until(
+            lambda: "no_release" in cluster.at("alpha", "status", "--json").out, 60, "a report"
+        )
+        cluster.operate("recover", backup)
+        assert cluster.balance() == "20 EUR"

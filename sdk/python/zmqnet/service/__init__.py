@@ -55,7 +55,7 @@ from .methods import IfAbsent, Migration, PermanentFailure, Retry, command, cont
 from .methods import periodic, query, task
 from .migrations import StoredData, StoredFields, StoredTable, StoredWork
 from .opening import AsyncServices, Services, open, open_all
-from .operators import AsyncOperator, Operator
+from .operators import AsyncOperator, BackupFile, Operator
 from .replica import Leadership
 from .reports import export, sql
 from .tables import Index, Range, Table, View, index, table
@@ -67,6 +67,7 @@ __all__ = [
     "AsyncServiceWatch",
     "AsyncServices",
     "Backup",
+    "BackupFile",
     "CommandMethod",
     "Context",
     "Failed",

@@ -46,7 +46,7 @@ class ServiceCluster(Cluster):
     def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
         since = time.monotonic()
         recovery = super().recover(backup, timeout=timeout)
-        # The start takes longer the more data was copied. A failed migration prevents it.
+        # The start takes longer the more data was copied.
         limit = lib.CLUSTER_TIMEOUT_MS / 1000 + START_FACTOR * (time.monotonic() - since)
         self._await_service(
             f"this machine has recovered ({recovery.text})", since, timeout or limit
@@ -67,3 +67,5 @@ class ServiceCluster(Cluster):
             self.wait(timeout=min(left, TIMEOUT_MAX_S))
         except (Unknown, NeverSent) as error:
             raise Unknown(f"{done}, but it does not serve yet: {error}", lib.EUNKNOWN) from None
+        except Error as error:
+            raise Error(f"{done}, but it cannot serve: {error}", error.status) from None

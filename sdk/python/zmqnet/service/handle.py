@@ -223,7 +223,7 @@ class Handle(typing.Generic[S]):
 
     def _operator(self) -> Operator:
         self._host.notice_fork()
-        return Operator(self._hosted.client, self._timeout)
+        return Operator(self._hosted, self._host.settings.directory, self._timeout)
 
     def _call(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]
@@ -259,7 +259,7 @@ class Service(Handle[S]):
 
     @property
     def operator(self) -> Operator:
-        """Lists, retries and discards stored work, and resets the clock."""
+        """Lists, retries and discards stored work, resets the clock, and lists the backups."""
         return self._operator()
 
     @property

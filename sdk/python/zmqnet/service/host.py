@@ -403,6 +403,12 @@ class Host:
                 raise
             self._reopen(running, election)
             return
+        # Unless somebody can act on the error, the replica stays. It then reports the problem in
+        # health(), and can recover from a backup.
+        is_opening = self.settings.waits and not self.is_ready
+        if why := running.why_useless():
+            if is_opening or self.settings.is_dedicated or election.has_other_code():
+                raise Error(why, lib.ECONFIG)
         if not self.is_ready and (why := running.why_unfit()) and election.has_other_code():
             raise Error(why, lib.ECONFIG)
         self.waits_for = running.waits_for

@@ -487,6 +487,7 @@ class Stamp(typing.NamedTuple):
     time_us: int
     term: int
     position: int  # the index of its entry
+    log_id: int
 
 
 class Context:
@@ -510,6 +511,12 @@ class Context:
     def token(self) -> tuple[int, int]:
         """A fencing token, (term, index). It grows with each command, also across a restore."""
         return self._of_command().term, self._of_command().position
+
+    @property
+    def log_id(self) -> int:
+        """A random number that identifies the log. It changes with each restore and each recovery.
+        A service that stores it can therefore notice that it may have lost writes."""
+        return self._of_command().log_id
 
     @property
     def random(self) -> random.Random:

@@ -100,6 +100,7 @@ def open(
     timeout            How many seconds a call may take, including its retries. The maximum is 300.
     wait               If False, open(), `with` and `await` return at once. Calls then wait for the
                        service within their `timeout`, and Service.health() says what it lacks.
+                       A release that cannot run on the data is then a problem in that report.
     ready_timeout      How many seconds to wait for the service to become ready. By default there is
                        no limit.
     run_timeout        How many seconds a command or query may run at this replica, whatever its

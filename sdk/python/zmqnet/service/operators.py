@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""The operator's side of a service: its stored work, and its clock. The core answers these
-requests, which docs/reference/service-protocol.md lists."""
+"""The operator's side of a service: its stored work, its clock, and its backups.
+docs/reference/service-protocol.md lists the requests to the core."""
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import datetime
 import json
+import os
+import pathlib
 import time
 import typing
 
@@ -15,9 +18,10 @@ from pydantic_core import from_json, to_json
 from .. import _native as lib
 from .._explain import Facts, explain
 from ..node import Client
-from ..results import Error, Result, Unknown
+from ..results import Error, Path, Result, Unknown, check
 from .executor import NOT_YET
 from .layout import MICROSECOND, time_of
+from .replica import Hosted
 from .retries import PAUSE_SECONDS, is_transient, pause
 from .store import pages
 from .values import Json, format_time
@@ -63,9 +67,29 @@ def describe(item: Json) -> dict[str, typing.Any]:
     }
 
 
+@dataclasses.dataclass(frozen=True)
+class BackupFile:
+    """A backup on this machine. Pass `path` to open_backup(), or to Cluster.recover()."""
+
+    path: pathlib.Path
+    time: datetime.datetime  # the backup has the writes up to this time of the log, in UTC
+    index: int  # of its last entry
+    size: int  # in bytes
+    is_before_upgrade: bool  # a migration has written it, so it has the previous release's data
+
+
+def list_backups(directory: Path, log: str, is_before_upgrade: bool) -> list[BackupFile]:
+    status, text, files = lib.list_backups(os.fsencode(directory), log)
+    check(status, text)
+    return [
+        BackupFile(pathlib.Path(directory, name), time_of(time_us), index, size, is_before_upgrade)
+        for name, size, time_us, index in files
+    ]
+
+
 class Operator:
-    """What an operator can do with the timers, the tasks and the clock of a service. Get it from
-    `service.operator`. Over the network, the key needs the right `operate`.
+    """What an operator can do with the timers, the tasks, the clock and the backups of a service.
+    Get it from `service.operator`. Over the network, the key needs the right `operate`.
 
     The methods block, and raise the errors of Service.call(). The leader logs each change.
 
@@ -73,8 +97,10 @@ class Operator:
     the items that are suspended, or that have failed 5 times in a row. "future" means the timers
     that were set for an absolute time while the clock was wrong."""
 
-    def __init__(self, client: Client, timeout: float) -> None:
-        self._client = client
+    def __init__(self, hosted: Hosted, directory: pathlib.Path, timeout: float) -> None:
+        self._hosted = hosted
+        self._directory = directory
+        self._client = hosted.client
         self._timeout = timeout
 
     def backlog(self) -> list[dict[str, typing.Any]]:
@@ -109,6 +135,16 @@ class Operator:
         have fired and idempotency keys that have expired are not restored."""
         reply = self._command({"admin": "reset_clock"})
         return MICROSECOND * int(reply["from_us"] - reply["to_us"])
+
+    def backups(self) -> list[BackupFile]:
+        """Return the service's backups on this machine, with the latest data first. These are the
+        files *.backup in the directory of the option `backups`, and the backups from before the
+        last upgrades. The call needs no running replica, and does not verify the files."""
+        hosted = self._hosted
+        files = list_backups(self._directory / "upgrades", hosted.program, True)
+        if hosted.backups:
+            files += list_backups(hosted.backups.directory, hosted.program, False)
+        return sorted(files, key=lambda file: (file.time, file.index), reverse=True)
 
     def _change(
         self, action: str, ids: tuple[str, ...], call: str | None, is_all: bool, state: State
@@ -155,3 +191,7 @@ class AsyncOperator:
     async def reset_clock(self) -> datetime.timedelta:
         """See Operator.reset_clock()."""
         return await asyncio.to_thread(self._operator.reset_clock)
+
+    async def backups(self) -> list[BackupFile]:
+        """See Operator.backups()."""
+        return await asyncio.to_thread(self._operator.backups)

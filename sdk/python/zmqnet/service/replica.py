@@ -174,10 +174,18 @@ class ServiceLog(Log):
         self._handle.http.set_ready(False)
 
     def _execute(
-        self, body: bytes, txn: lib.Txn, time_us: int, term: int, index: int, timeout_ms: int
+        self,
+        body: bytes,
+        txn: lib.Txn,
+        time_us: int,
+        term: int,
+        index: int,
+        log_id: int,
+        timeout_ms: int,
     ) -> Reply:
         try:
-            return self._state.execute(body, txn, Stamp(time_us, term, index), timeout_ms / 1000)
+            stamp = Stamp(time_us, term, index, log_id)
+            return self._state.execute(body, txn, stamp, timeout_ms / 1000)
         except BaseException:  # a MemoryError while a failure is being reported
             return lib.EABORTED, b""
 
@@ -268,6 +276,11 @@ class RunningReplica:
         reports = (service.report for service in self.services.values())
         return next((report.why for report in reports if report.standing in UNFIT), "")
 
+    def why_useless(self) -> str:
+        """Returns "" unless a release cannot run, and no other replica needs this one's vote."""
+        reports = (service.report for service in self.services.values())
+        return next((report.why for report in reports if report.is_fatal), "")
+
     def _check_readiness(self) -> None:
         """The log of a new service starts only when all replicas have opened it. The replica must
         not wait for that, because a rolling deploy would then never reach the other replicas."""
@@ -341,8 +354,6 @@ class RunningService:
         if event := self.log.fatal_event:
             raise Error(event.text, lib.ECONFIG)
         self.report = Report(*self.log.driver.report())
-        if self.report.is_fatal:
-            raise Error(self.report.why, lib.ECONFIG)
         if self.report.is_ready and self._is_review_due():
             self._review()
         # A replica without records counts as ready, even if it cannot reach the service.

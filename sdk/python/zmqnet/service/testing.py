@@ -42,10 +42,10 @@ class Callbacks:
         self._interruption: BaseException | None = None
 
     def execute(
-        self, body: bytes, store: Store, time_us: int, term: int, index: int, _: int
+        self, body: bytes, store: Store, time_us: int, term: int, index: int, log_id: int, _: int
     ) -> Reply:
         try:
-            return self._executor.execute(body, store, Stamp(time_us, term, index), 0)
+            return self._executor.execute(body, store, Stamp(time_us, term, index, log_id), 0)
         except BaseException as error:
             self._interruption = error
             return lib.EABORTED, b""

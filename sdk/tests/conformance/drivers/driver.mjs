@@ -39,6 +39,10 @@ function schemaOf(row) {
     return { "~standard": { version: 1, vendor: "suite", validate } };
 }
 
+function failIfBroken() {
+    if (existsSync("broken-migration")) throw new Error("the migration is broken");
+}
+
 const tenant = new AsyncLocalStorage();
 
 function record(event, { id, attempt }, members) {
@@ -87,7 +91,7 @@ function makeWork({ commands = {}, periodic = {}, tasks = {}, choice }) {
 
 function makeService({ name = "Suite", tables, fields = {}, indexes = {}, version = 1, ...more }) {
     const work = makeWork(more);
-    for (let to = 2; to <= version; to++) (work.migrations ??= {})[to] = () => {};
+    for (let to = 2; to <= version; to++) (work.migrations ??= {})[to] = failIfBroken;
     function interpret({ program }) {
         return JSON.stringify(plain(interpreter(this, new Map(), program)(JSON.parse(program))));
     }
@@ -179,6 +183,7 @@ function interpreter(state, variables, program = undefined, task = undefined) {
         rows: (found) => [...found],
         page: (found, limit, cursor) => Object.values(found.keys().page(limit, cursor)),
         now: () => zmqnet.context().time,
+        log_id: () => zmqnet.context().logId,
         program: () => program,
         exists: existsSync,
         raise: (text) => raise(new Error(text)),

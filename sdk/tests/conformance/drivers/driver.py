@@ -74,6 +74,11 @@ def column(row, field):
     return -row if field.startswith("-") else row
 
 
+def fail_if_broken():
+    if os.path.exists("broken-migration"):
+        raise ValueError("the migration is broken")
+
+
 tenant = contextvars.ContextVar("tenant", default=None)
 of_thread = threading.local()
 
@@ -166,7 +171,7 @@ def make_service(described):
 
     members["relay"] = zmqnet.command(relay)
     for version in range(2, described.get("version", 1) + 1):
-        members[f"to_{version}"] = zmqnet.migration(version)(lambda data: None)
+        members[f"to_{version}"] = zmqnet.migration(version)(lambda data: fail_if_broken())
     members["__annotations__"] = annotations
     return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
 
@@ -276,6 +281,7 @@ class Interpreter:
             "rows": list,
             "page": lambda found, limit, cursor: found.keys().page(limit, cursor),
             "now": lambda: zmqnet.context().time,
+            "log_id": lambda: f"{zmqnet.context().log_id:016x}",
             "program": lambda: program,
             "exists": os.path.exists,
             "raise": lambda text: throw(OSError(text)),
@@ -414,6 +420,8 @@ class Driver:
 
     def operator(self, name, options):
         result = getattr(self.handle.operator, name)(*options.pop("ids", ()), **options)
+        if name == "backups":
+            return [vars(f) | {"path": str(f.path), "time": f.time.isoformat()} for f in result]
         return result.total_seconds() if isinstance(result, datetime.timedelta) else result
 
     def cluster(self, name, args, options):
