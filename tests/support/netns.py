@@ -93,8 +93,18 @@ class NetnsMesh(Mesh):
             for device in ("lo", "eth0"):
                 run("ip", "-n", space, "link", "set", device, "up")
 
-    def spawn_at(self, name, *argv):
-        return self.spawn(*self._inside(name, *argv))
+    def spawn_at(self, name, *argv, **kwargs):
+        return self.spawn(*self._inside(name, *argv), **kwargs)
+
+    def at(self, name):
+        """The thread is in the namespace of `name` until the block ends."""
+        return inside(self._space[name])
+
+    def move(self, name, address):
+        """Give `name` another address of the network. Its connections break without a reset."""
+        run("ip", "-n", self._space[name], "addr", "flush", "dev", "eth0")
+        run("ip", "-n", self._space[name], "addr", "add", f"{address}/24", "dev", "eth0")
+        self.address[name] = address
 
     def firewall(self, name, rule):
         """Apply this rule of nftables to packets from `name`; "" removes the rule."""
@@ -163,7 +173,7 @@ class NetnsMesh(Mesh):
         return self.zmqnet("status", "--json", "-n", name, at=name).json
 
     def client(self, name, sort="req"):
-        with inside(self._space[name]):
+        with self.at(name):
             return wire.Client(PORT, sort, self.address[name])
 
     def __enter__(self):
