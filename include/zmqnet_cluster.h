@@ -249,7 +249,8 @@ struct zmqnet_recovery {
  * Errors:
  * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader
  * ZMQNET_ECONFIG  a log is not open or has no source, or this release cannot run on the data of a
- *                 source. Pending migrations are rehearsed on a copy, and must succeed
+ *                 source. Pending migrations are rehearsed on a copy, and must succeed. A
+ *                 cluster of several machines also refuses the backup of another installation
  * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data
  * ZMQNET_EUNKNOWN check the machine before you repeat the call, because a second recovery from a
  *                 backup would undo the writes since the first one */

@@ -449,7 +449,8 @@ ZMQNET_API void zmqnet_backup_close(zmqnet_backup **backup);
 struct zmqnet_backup_file {
     const char *name; /* of the file, without the directory */
     uint64_t bytes;   /* the size of the file */
-    /* The backup has the writes up to this time of the log, in microseconds since 1970. */
+    /* The backup has the writes up to this time of the log, in microseconds since 1970. If the
+     * log had no time yet, this is the time at which the file was written. */
     uint64_t time_us;
     uint64_t index; /* the last entry that the backup contains */
 };

@@ -30,6 +30,7 @@ struct recovering {
 
     size_t logs_n;
     zmqnet_raft *logs[ZN_RAFT_LOGS_MAX];
+    struct zn_identity identities[ZN_RAFT_LOGS_MAX];
     bool has_source[ZN_RAFT_LOGS_MAX];
     uint64_t needed_bytes; /* the free space that the restored logs will need */
     struct zmqnet_recovery report;
@@ -75,6 +76,8 @@ static void list_logs(struct zn_cluster *cluster, void *arg)
     struct recovering *r = arg;
     const struct zn_logs *logs = zn_logs_of(cluster->node);
     r->logs_n = logs ? zn_logs_list(logs, r->logs) : 0;
+    for (size_t i = 0; i < r->logs_n; i++)
+        r->identities[i] = zn_log_identity(r->logs[i]);
     r->needed_bytes = r->logs_n > 0 ? zn_log_needed_bytes(r->logs[0]) : 0;
 }
 
@@ -187,8 +190,19 @@ static int copy_backup(struct recovering *r, size_t log, const char *from)
     return rc;
 }
 
-static int use_backup(struct recovering *r, size_t log, const char *path)
+/* A machine that has joined may still have the backups of its former log, which are often empty.
+ * A sole machine accepts any backup, because it may be replacing a cluster that was lost. */
+static int use_backup(struct recovering *r, size_t log, const char *path,
+                      const struct zn_identity *source)
 {
+    const struct zn_identity *own = &r->identities[log];
+    bool is_foreign =
+        own->log_id != 0 && source->log_id != 0 && !zn_identity_shares_history(own, source);
+    if (is_foreign && r->cluster->state.document.machines_n > 1)
+        return zn_error_set_for_path(r->diag, ZMQNET_ECONFIG, path,
+                                     " is the backup of another installation, or of this machine "
+                                     "before it joined. Nothing was changed. Use another backup, "
+                                     "or recover at a machine that is alone");
     uint64_t index;
     int rc = copy_backup(r, log, path);
     if (rc == 0)
@@ -199,6 +213,8 @@ static int use_backup(struct recovering *r, size_t log, const char *path)
         "The data of %s comes from the backup, which ends at entry %" PRIu64
         ". All later writes are lost.",
         title_of(r->logs[log]), index);
+    if (is_foreign)
+        say(r, "That backup is of another installation, so it has none of this one's writes.");
     r->report.may_have_lost_writes = true;
     return 0;
 }
@@ -228,7 +244,7 @@ static int use_given_backups(struct recovering *r)
                                          " is the backup of another log. Nothing was changed");
         if (strcmp(label.log, log) != 0)
             continue;
-        if (use_backup(r, i, is_directory ? path.text : r->backup) != 0)
+        if (use_backup(r, i, is_directory ? path.text : r->backup, &label.identity) != 0)
             return r->diag->code;
         is_used = true;
     }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/units.h"
 #include "disk/files/inspect.h"
 #include "disk/files/names.h"
 #include "log/apply/limits.h"
@@ -226,8 +227,10 @@ static void list_if_backup(const char *name, void *arg)
     bool is_listed = zn_snapshot_open_named(&reader, listing->dir, name, &fault) == 0 &&
                      zn_snapshot_begin_payload(&reader, &fault) == 0 &&
                      strcmp(reader.label.log, listing->log) == 0;
-    const struct zmqnet_backup_file file = {name, reader.header.of.bytes, reader.label.time_us,
-                                            reader.header.of.index};
+    struct zmqnet_backup_file file = {name, reader.header.of.bytes, reader.label.time_us,
+                                      reader.header.of.index};
+    if (file.time_us == 0) /* a restored log has no time until its first write */
+        file.time_us = (uint64_t)reader.input.attributes.st_mtime * ZN_SECOND;
     zn_snapshot_close(&reader);
     if (is_listed)
         listing->visit(&file, listing->arg);

@@ -165,11 +165,10 @@ static int check_backup(const char *path, bool (*is_cancelled)(void *arg), void 
     const struct zn_store store = zn_core_store(&driver->core, backup->txn);
     uint32_t version = zn_core_manifest_version(&store);
     rc = check_version(driver, version, diag);
-    if (rc == 0 && version != 0 && version < driver->core.release.options.version &&
-        zn_rollout_driver_rehearse(driver->rollout, backup->txn->tree, version, is_cancelled,
-                                   cancel_arg, &why) != 0)
+    if (rc == 0 && zn_rollout_driver_rehearse(driver->rollout, backup->txn->tree, version,
+                                              is_cancelled, cancel_arg, &why) != 0)
         rc = zn_error_set(diag, why.code,
-                          "this release cannot upgrade that data of %s: %.300s. Nothing was "
+                          "this release cannot use that data of %s: %.300s. Nothing was "
                           "changed. %s",
                           driver->raft->actor->options->name, why.text,
                           why.code == ZMQNET_ECONFIG

@@ -25,6 +25,7 @@
 #define TRIM_US (250 * ZN_MS)
 #define CLONE_TIMEOUT_MS 2000
 #define REHEARSAL_POLL_US (100 * ZN_MS)
+#define REHEARSAL_START_US (10 * ZN_SECOND)
 #define BACKUPS_DIRECTORY "upgrades" /* beside the log's data directory */
 #define BACKUPS_KEPT 2
 
@@ -46,12 +47,13 @@ struct job {
     struct zn_writer why;
 };
 
-/* A migration of a backup's records. It runs in the thread of the jobs, because a release's
- * callbacks must not run concurrently. While it runs, only its progress may be read. */
+/* A trial of the release on a backup's records. It runs in the thread of the jobs, because a
+ * release's callbacks must not run concurrently. While it runs, only its progress may be read. */
 struct rehearsal {
     enum { REHEARSAL_NONE, REHEARSAL_WANTED, REHEARSAL_RUNNING } state;
     struct zn_migration migration;
     struct zn_tree records;
+    bool needs_migration; /* otherwise only the schemas are compared */
     bool has_passed;
     struct zn_writer why; /* unless it has passed */
 };
@@ -231,11 +233,18 @@ static void run_job(void *arg)
 static void rehearse(void *arg)
 {
     struct rehearsal *rehearsal = arg;
-    struct zn_tree_diff *diff =
-        zn_migration_run(&rehearsal->migration, rehearsal->records, &rehearsal->why);
+    if (rehearsal->needs_migration) {
+        struct zn_tree_diff *diff =
+            zn_migration_run(&rehearsal->migration, rehearsal->records, &rehearsal->why);
+        rehearsal->has_passed = diff != NULL;
+        zn_tree_diff_free(&diff);
+    } else {
+        struct zn_comparison result = {.text = rehearsal->why};
+        zn_migration_compare(&rehearsal->migration.core->release, rehearsal->records, &result);
+        rehearsal->has_passed = result.code == 0 || result.code == ZMQNET_CODE_NOT_YET;
+        rehearsal->why = result.text;
+    }
     rehearsal->records = (struct zn_tree){0};
-    rehearsal->has_passed = diff != NULL;
-    zn_tree_diff_free(&diff);
 }
 
 static void run_rehearsal(void *arg)
@@ -528,12 +537,16 @@ static int await_rehearsal(struct zn_rollout_driver *driver, uint32_t version,
     const struct rehearsal *rehearsal = &driver->rehearsal;
     struct zn_migration_watch watch = {0};
     char error[ZN_ROLLOUT_TEXT_BYTES] = "";
-    while (rehearsal->state != REHEARSAL_NONE) {
+    for (uint64_t us = 0; rehearsal->state != REHEARSAL_NONE; us += REHEARSAL_POLL_US) {
+        /* A log that has stopped starts no job, and must not prevent its own recovery. */
+        if (rehearsal->state == REHEARSAL_WANTED && us >= REHEARSAL_START_US)
+            return 0;
         zn_mutex_unlock(&driver->lock);
         bool must_end = is_cancelled(arg);
         zn_mutex_lock(&driver->lock);
         if (must_end || driver->is_detached)
-            return zn_error_set(diag, ZMQNET_ECLOSED, "its migration was interrupted");
+            return zn_error_set(diag, ZMQNET_ECLOSED,
+                                "the check has timed out, or was interrupted");
         if (error[0])
             return zn_error_set(diag, ZMQNET_ECONFIG, "%s", error);
         zn_cond_wait_for(&driver->changed, &driver->lock, REHEARSAL_POLL_US);
@@ -552,6 +565,9 @@ int zn_rollout_driver_rehearse(struct zn_rollout_driver *driver, const struct zn
                                struct zmqnet_diag *diag)
 {
     struct rehearsal *rehearsal = &driver->rehearsal;
+    const struct zn_release_options *release = &driver->options.core->release.options;
+    if (version == 0 || (version == release->version && !release->compare))
+        return 0;
     zn_mutex_lock(&driver->lock);
     /* Such a migration may never return, and the rehearsal would wait for its thread. */
     if (rehearsal->state != REHEARSAL_NONE || driver->rollout.job == ZN_JOB_MIGRATE) {
@@ -561,6 +577,7 @@ int zn_rollout_driver_rehearse(struct zn_rollout_driver *driver, const struct zn
     }
     rehearsal->state = REHEARSAL_WANTED;
     rehearsal->records = zn_tree_clone(records);
+    rehearsal->needs_migration = version < release->version;
     rehearsal->migration.time_us = zn_clock_read_us(CLOCK_REALTIME);
     rehearsal->migration.version = 0;
     rehearsal->migration.draft.is_cancelled = false;

@@ -49,7 +49,8 @@ bool zn_rollout_driver_turn(struct zn_rollout_driver *driver,
 
 void zn_rollout_driver_report(struct zn_rollout_driver *driver, struct zn_rollout_report *report);
 /* Runs the pending migrations on a clone of `records`, which have the data version `version`, and
- * drops the result. Blocks until they have ended or stalled, or until is_cancelled(arg) is true.
+ * drops the result. If no migration is pending, it compares the schemas instead. Blocks until that
+ * work has ended or stalled, or until is_cancelled(arg) is true.
  * Only one thread at a time may call it. Returns 0, or the code of `diag`. */
 int zn_rollout_driver_rehearse(struct zn_rollout_driver *driver, const struct zn_tree *records,
                                uint32_t version, bool (*is_cancelled)(void *arg), void *arg,

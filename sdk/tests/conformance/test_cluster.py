@@ -443,9 +443,29 @@ def test_a_leader_that_has_just_lost_its_majority_can_recover(machines):
     assert not alpha.cluster("recover", timeout=120)["may_have_lost_writes"]
 
 
+def test_a_cluster_refuses_a_backup_from_before_a_join(machines):
+    """Regression: a product offered that backup, and restoring it emptied the installation."""
+    [alpha] = machines.cluster_of(1)
+    assert alpha.ask("backup", path="first.backup")
+    alpha.cluster("recover", backup="first.backup", timeout=120)
+    assert add(alpha, "rum") == 2 and alpha.ask("backup", path="sibling.backup")
+    alpha.cluster("recover", backup="first.backup", timeout=120)
+    bravo = machines.open("bravo")
+    assert bravo.ask("backup", path="empty.backup")
+    bravo.cluster("join", machines.invite(alpha), timeout=60)
+
+    error = fails("ECONFIG", bravo.cluster, "recover", backup="empty.backup", timeout=120)
+    assert "another installation" in error.text and members(alpha) == ["alpha", "bravo"]
+    report = bravo.cluster("recover", backup="sibling.backup", timeout=120)
+    assert "another installation" not in report["text"] and bravo.query(KEYS) == ["rum", "tea"]
+    report = bravo.cluster("recover", backup="empty.backup", timeout=120)
+    assert "another installation" in report["text"]
+
+
 # ---- a release that does not fit the data ----
 
 SHOP_2 = SHOP | {"version": 2}
+UNIQUE = SHOP | {"indexes": {"by_n": {"table": "stock", "fields": ["n"], "unique": True}}}
 
 
 def test_a_backup_whose_migration_fails_is_refused(machines, mesh):
@@ -472,8 +492,7 @@ def test_a_release_that_is_refused_after_a_recovery_can_recover_again(machines):
     assert add(alpha, "rum") == 2 and alpha.ask("backup", path="duplicates.backup")
     alpha.command(op.delete("stock", "rum"))
     alpha.close()
-    unique = SHOP | {"indexes": {"by_n": {"table": "stock", "fields": ["n"], "unique": True}}}
-    alpha = machines.open("alpha", unique)
+    alpha = machines.open("alpha", UNIQUE)
     assert alpha.ask("backup", path="good.backup")
 
     error = fails("ECONFIG", alpha.cluster, "recover", backup="duplicates.backup", timeout=120)
@@ -481,6 +500,23 @@ def test_a_release_that_is_refused_after_a_recovery_can_recover_again(machines):
     assert codes(alpha) == ["no_release", "release_refused"]
     alpha.cluster("recover", backup="good.backup", timeout=120)
     assert alpha.query(KEYS) == ["tea"]
+
+
+def test_a_backup_with_another_schema_is_refused(machines):
+    other = machines.open("bravo", SHOP | {"tables": {}, "fields": {"stock": ["int", 0]}})
+    assert other.ask("backup", path="other.backup")
+    [alpha] = machines.cluster_of(1)
+    error = fails("ECONFIG", alpha.cluster, "recover", backup="other.backup", timeout=120)
+    assert "Nothing was changed" in error.text and alpha.query(KEYS) == ["tea"]
+
+
+def test_a_refused_release_that_does_not_wait_forwards_its_calls(machines):
+    alpha, bravo = machines.cluster_of(2)
+    assert add(alpha, "rum") == 2
+    bravo.close()
+    bravo = machines.open("bravo", UNIQUE, wait=False)
+    wait_until(lambda: "release_refused" in codes(bravo), 60, "the release is refused")
+    assert add(bravo, "gin", timeout=60) == 3
 
 
 def test_a_sole_machine_that_does_not_wait_reports_its_failed_migration(machines, mesh):

@@ -66,6 +66,16 @@ static inline bool zn_identity_is_related(const struct zn_identity *a, const str
            zn_identity_descends_from(b, a);
 }
 
+/* Whether the logs are related, or have a common ancestor. */
+static inline bool zn_identity_shares_history(const struct zn_identity *a,
+                                              const struct zn_identity *b)
+{
+    for (int i = zn_ancestors_count(&a->ancestors); i-- > 0;)
+        if (zn_identity_descends_from(b, &(struct zn_identity){.log_id = a->ancestors.ids[i]}))
+            return true;
+    return zn_identity_is_related(a, b);
+}
+
 /* A prepare vote in a two-phase commit. All zero: the replica has not voted. */
 struct zn_prepare_vote {
     uint64_t coordinator; /* the hash of the coordinator's name */

@@ -43,7 +43,8 @@ static void report_no_release(struct zn_findings *f, const struct zn_survey_log 
              "the data.");
     ZN_ADVISE(f,
               "The data has version %" PRIu32 ". Start a release that runs on this version at any "
-              "member. If such a member is down, start it.",
+              "member. If such a member is down, start it. To undo a migration instead, restore "
+              "the backup in `upgrades` of the member that has migrated.",
               r->log->data_version);
 }
 

@@ -189,6 +189,11 @@ uint64_t zn_log_needed_bytes(const zmqnet_raft *raft)
     return zn_logstore_needed_bytes(raft->actor->store);
 }
 
+struct zn_identity zn_log_identity(const zmqnet_raft *raft)
+{
+    return raft->group ? zn_group_identity(raft->group) : (struct zn_identity){0};
+}
+
 void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension)
 {
     assert(!zn_node_runs(raft->actor->node));

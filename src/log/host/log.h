@@ -61,6 +61,9 @@ void zn_log_set_runner(zmqnet_raft *raft, zn_runner runner, void *arg);
 zmqnet_txn *zn_log_txn(zmqnet_raft *raft);
 /* Returns the free space that the data directory needs. Only the loop may call it. */
 uint64_t zn_log_needed_bytes(const zmqnet_raft *raft);
+/* Returns all zero for a sharded log, or before the replica belongs to a log. Only the loop may
+ * call it. */
+struct zn_identity zn_log_identity(const zmqnet_raft *raft);
 /* Extends a transactional log without shards. Call it before the node runs. The extension must stay
  * valid until the log is closed. */
 void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension);
