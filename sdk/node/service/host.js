@@ -31,6 +31,8 @@ const RESTART_MS = 10000; // how long a client without a peers file waits for th
 const HEALTH_MS = 1000; // between two health reports during that wait
 const START_MS = 2000; // for which health() waits until this process has started its replica
 const REMEDIES_MAX = 3; // in one log line
+const UNFIT_CODES = ["migration_failed", "release_refused"];
+const TRANSIENT = ["EADDRINUSE", "EADDR", "ESYSTEM", "ENOFILE"]; // errors of a replica's start
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
 
@@ -115,13 +117,13 @@ export class Host {
         return true;
     }
 
-    /* Whether this replica's migration has failed, and an older release serves instead. The health
+    /* Whether this replica's release cannot run, and another release serves instead. The health
      * report decides, because a worker that does not run the replica has no other source. */
     #forwardsCalls() {
         if (!this.#health || this.#health.verdict === "unavailable") return false;
         const name = this.#settings.isManaged ? this.#election?.publishedName : this.#settings.name;
         return this.#health.problems.some(
-            ({ code, machine }) => code === "migration_failed" && machine === name,
+            ({ code, machine }) => UNFIT_CODES.includes(code) && machine === name,
         );
     }
 
@@ -213,10 +215,19 @@ export class Host {
     async #run() {
         const { signal } = this.#closing;
         const ref = this.#election !== undefined;
-        await this.#becomeReady().catch((error) => {
-            this.#failure = error;
-            printError(`${this.#name}:`, error instanceof MeshError ? error.message : error);
-        });
+        while (!this.#isReady && !signal.aborted) {
+            try {
+                await this.#becomeReady();
+                this.#failure = undefined;
+            } catch (error) {
+                this.#failure = error;
+                printError(`${this.#name}:`, error instanceof MeshError ? error.message : error);
+                // A program that does not wait keeps running, so no supervisor restarts it.
+                if (!TRANSIENT.includes(error.kind)) break;
+                await this.#resign();
+                await pause(RETRY_MS, { signal, ref });
+            }
+        }
         while (!signal.aborted && !this.#failure) {
             try {
                 await this.#turn();
@@ -312,6 +323,7 @@ export class Host {
             if (error.status === STATUS.EINVAL) this.#token = undefined; // it may be mistyped
             throw error;
         }
+        this.#failure = undefined;
         if (isManaged) this.#election.publishName(this.#replica.name);
     }
 

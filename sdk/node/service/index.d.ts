@@ -461,7 +461,8 @@ export interface Operator {
     resetClock(): Promise<number>;
     /** Returns the service's backups on this machine, with the latest data first. These are the
      * files `*.backup` in the directory of the option `backups`, and the backups from before the
-     * last upgrades. The call needs no running replica, and does not verify the files. */
+     * last upgrades. The call needs no running replica. It reads only the start of each file, and
+     * omits a file whose start is corrupt. */
     backups(): Promise<BackupFile[]>;
 }
 

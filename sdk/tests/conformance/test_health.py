@@ -93,7 +93,7 @@ def test_a_handle_that_never_became_ready_can_be_closed(start):
     assert raised.value.status == "ECLOSED"
 
 
-def test_a_startup_that_fails_later_fails_the_calls(mesh, start):
+def test_a_startup_that_fails_later_fails_the_calls_until_it_succeeds(mesh, start):
     def status_of(request, **members):
         try:
             alpha.ask(request, **members)
@@ -104,6 +104,8 @@ def test_a_startup_that_fails_later_fails_the_calls(mesh, start):
         alpha = start("alpha", wait=False).ready()
         assert status_of("query", program=COUNT, options={}) == "EADDRINUSE"
         assert status_of("health") == "EADDRINUSE"
+    wait_until(lambda: status_of("health") is None, 60, "the replica starts on the free port")
+    health_with(alpha, ["not_set_up", "machine_down", "machine_down"])
 
 
 def test_open_says_that_lost_data_needs_an_administrator(mesh, start):

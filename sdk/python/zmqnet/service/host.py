@@ -47,6 +47,8 @@ START_SECONDS = (
     2.0  # for which health() and `cluster` wait until this process has started its replica
 )
 REMEDIES_MAX = 3  # in one log line
+UNFIT_CODES = ("migration_failed", "release_refused")
+TRANSIENT = (lib.EADDRINUSE, lib.EADDR, lib.ESYSTEM, lib.ENOFILE)  # errors of a replica's start
 
 hosts: set[Host] = set()  # the open ones
 
@@ -195,17 +197,15 @@ class Host:
         return self.services[0].client.health(log=log, timeout=timeout)
 
     def forwards_calls(self) -> bool:
-        """Whether this replica's migration has failed, and an older release serves instead. The
-        health report decides, because a worker that does not run the replica has no other source.
-        """
+        """Whether this replica's release cannot run, and another release serves instead. The health
+        report decides, because a worker that does not run the replica has no other source."""
         health = self._health
         if not health or health.verdict == "unavailable":
             return False
         name, election = self.settings.name, self._election
         if election and self.settings.is_managed:
             name = election.published_name()
-        wanted = ("migration_failed", name)
-        return any((problem.code, problem.machine) == wanted for problem in health.problems)
+        return any(p.code in UNFIT_CODES and p.machine == name for p in health.problems)
 
     def not_ready(self) -> NoLeader:
         """The error for a wait that has lasted too long. Its message has no remedy, because the
@@ -264,7 +264,9 @@ class Host:
                     logger.error("%s: %s", self.name, error, exc_info=trace)
                 if is_final:
                     self.failure = error
-                    break
+                    # A program that does not wait keeps running, so no supervisor restarts it.
+                    if self.settings.waits or getattr(error, "status", 0) not in TRANSIENT:
+                        break
                 self._resign()
                 self._retry_at = time.monotonic() + RETRY_SECONDS
         self._leave()
@@ -365,6 +367,7 @@ class Host:
             )
             if not self.settings.is_dedicated and not is_about_to_win:
                 self.is_ready = election.is_other_ready(not is_eligible)
+                self.failure = None if self.is_ready else self.failure
 
     def _start(self, election: Election) -> None:
         settings = self.settings
@@ -378,6 +381,7 @@ class Host:
             if error.status == lib.EINVAL:
                 self._forget_token()
             raise
+        self.failure = None
         if settings.is_managed:
             election.publish_name(self.running.replica.name)
 

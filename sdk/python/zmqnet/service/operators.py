@@ -139,7 +139,8 @@ class Operator:
     def backups(self) -> list[BackupFile]:
         """Return the service's backups on this machine, with the latest data first. These are the
         files *.backup in the directory of the option `backups`, and the backups from before the
-        last upgrades. The call needs no running replica, and does not verify the files."""
+        last upgrades. The call needs no running replica. It reads only the start of each file, and
+        omits a file whose start is corrupt."""
         hosted = self._hosted
         files = list_backups(self._directory / "upgrades", hosted.program, True)
         if hosted.backups:
