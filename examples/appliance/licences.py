@@ -9,7 +9,7 @@ from pydantic import Field
 
 import zmqnet
 
-LEASE_SECONDS = 60
+LEASE_SECONDS = 30
 PURGE_BATCH = 1000  # rows per transaction, because other commands wait meanwhile
 PAGE = 1000
 
@@ -63,12 +63,12 @@ class Licences:
 
     @zmqnet.command
     def take(self, product: Name, holder: Name) -> Lease | None:
-        """Grants or renews a lease. Returns None while leases are suspended after a recovery."""
-        if self._must_wait():
-            return None  # a refusal would undo what _must_wait() has written
+        """Grants or renews a lease. Returns None while earlier leases may still be in use."""
         licence = self.licences.get(product)
         if licence is None:
             raise zmqnet.Refused(404, f"There is no licence for {product}.")
+        if self._must_wait():
+            return None  # a refusal would undo what _must_wait() has written
         lease = self.by_holder.first(product, holder) or self._grant(product, licence, holder)
         lease.renewed = zmqnet.context().time
         # A timer with a delay survives a wrong clock. A stored deadline could be years away.
@@ -98,11 +98,12 @@ class Licences:
         return self.leases[product, seat]
 
     def _must_wait(self) -> bool:
-        """A recovery may lose the latest leases, although their holders still use the seats."""
-        if self.log_id not in (None, zmqnet.context().log_id):
+        """A recovery may lose the latest leases, although their holders still use the seats. Even
+        a new installation waits, because it may replace a lost one."""
+        if self.log_id != zmqnet.context().log_id:
+            self.log_id = zmqnet.context().log_id
             self.is_waiting = True
             zmqnet.set_timer("resume", LEASE_SECONDS, Licences.resume)
-        self.log_id = zmqnet.context().log_id
         return self.is_waiting
 
     @zmqnet.command(internal=True)
@@ -113,7 +114,7 @@ class Licences:
 
     @zmqnet.command
     def set_licence(self, product: Name, seats: Seats) -> None:
-        self.log_id = self.log_id or zmqnet.context().log_id
+        self._must_wait()  # starts the wait early
         self.licences[product] = Licence(seats)
         self._record(f"set to {seats} seats", product)
 

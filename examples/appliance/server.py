@@ -2,16 +2,18 @@
 """The web server of the licence server. Every machine runs this program."""
 
 import asyncio
+import logging
 import os
 import secrets
 import uuid
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Annotated
 from urllib.parse import unquote
 
-from fastapi import APIRouter, Body, Depends, FastAPI, Header, HTTPException, Request
+from fastapi import APIRouter, Body, Depends, FastAPI, Header, HTTPException, Request, Response
+from fastapi.exceptions import RequestValidationError
 from fastapi.responses import FileResponse, JSONResponse
 
 import zmqnet
@@ -21,6 +23,8 @@ from licences import Event, Lease, Licences, Usage
 PASSWORD = os.environ["LICENCE_PASSWORD"]
 DATA = Path(os.environ.get("LICENCE_DATA", "licences.data"))
 BACKUPS = Path(os.environ.get("LICENCE_BACKUPS", "licences.backups"))
+
+BODY_BYTES_MAX = 8192
 
 service: zmqnet.AsyncService[Licences]
 
@@ -53,27 +57,47 @@ Text = Annotated[str, Body(embed=True, pattern=r"^[^\x00]*$")]
 Number = Annotated[int, Body(embed=True)]
 
 
+@app.middleware("http")
+async def limit_body(
+    request: Request, handle: Callable[[Request], Awaitable[Response]]
+) -> Response:
+    """FastAPI parses a body before it checks the password."""
+    size = int(request.headers.get("content-length", 0))
+    if size > BODY_BYTES_MAX or "transfer-encoding" in request.headers:
+        return JSONResponse({"detail": "The request is too large."}, 413)
+    return await handle(request)
+
+
+@app.exception_handler(RequestValidationError)
+async def refuse_input(request: Request, error: RequestValidationError) -> JSONResponse:
+    return JSONResponse({"detail": error.errors()[0]["msg"]}, 422)
+
+
 @app.exception_handler(zmqnet.Error)
 async def to_http(request: Request, error: zmqnet.Error) -> JSONResponse:
     if isinstance(error, zmqnet.Refused):
         return JSONResponse({"detail": error.text}, error.code)
-    is_admin = request.url.path.startswith("/admin/")
-    detail = str(error) if is_admin else "The server is not available. Try another machine."
+    detail = str(error)
+    if not request.url.path.startswith("/admin/"):
+        detail = "The server is not available. Try another machine."
+    elif "zmqnet" in detail:  # the remedy needs a tool that only your support has
+        logging.error("%s", error)
+        detail = "Contact support. The log of this machine has the details."
     return JSONResponse({"detail": detail}, 504 if isinstance(error, zmqnet.Unknown) else 503)
 
 
 # ---- for the licensed programs. Both requests are safe to repeat. ----
 
 
-@app.put("/leases/{product}/{holder}")
+@app.put("/leases/{product:path}/{holder}")
 async def take(product: str, holder: str) -> Lease:
     lease = await service.call(Licences.take, product, holder)
     if lease is None:
-        raise HTTPException(503, "The server has been recovered. Try again in a minute.")
+        raise HTTPException(503, "The server is new, or was recovered. Try again soon.")
     return lease
 
 
-@app.delete("/leases/{product}/{holder}")
+@app.delete("/leases/{product:path}/{holder}")
 async def release(product: str, holder: str) -> None:
     await service.call(Licences.release, product, holder)
 
@@ -165,6 +189,7 @@ async def listed_backup(path: Text) -> Path:
 
 @admin.post("/back-up")
 async def back_up() -> None:
+    BACKUPS.mkdir(mode=0o700, exist_ok=True)
     await service.client.backup_async(BACKUPS / f"manual-{uuid.uuid4()}.backup")
 
 

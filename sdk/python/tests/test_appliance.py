@@ -42,7 +42,7 @@ BROKEN = (OSError, http.client.HTTPException)
 # Each change makes the next release. The second migration needs the result of the first one.
 CHANGES = [
     f"""\
--LEASE_SECONDS = 60
+-LEASE_SECONDS = 30
 +LEASE_SECONDS = {LEASE_SECONDS}
 """,
     """\
@@ -339,8 +339,10 @@ class Customer:
 
 
 def grow(customer, alpha, bravo, charlie):
+    installed_at = time.time()
     alpha.start().do("set-licence", product="cad", seats=SEATS)
     customer.all_is_well(alpha)
+    assert customer.users.held[0].start >= installed_at + LEASE_SECONDS
     bravo.start().join(alpha)
     bravo.reports("no_failover")
     charlie.start().do("set-licence", product="tried out", seats=1)
@@ -576,6 +578,7 @@ def test_every_route_of_the_administrator_needs_the_password():
     with served() as port:
         for (method, path), password in itertools.product(routes, ("", "wrong", "%ff")):
             assert status_of(method, path, password) == 401, path
+        assert status_of("post", "/join", "", json.dumps({"token": "x" * 9000})) == 413
         other_file = json.dumps({"path": "licences.data/cluster.json"})
         assert status_of("post", "/restore", urllib.parse.quote(PASSWORD), other_file) == 404
 
