@@ -409,6 +409,50 @@ def test_the_guide_to_two_hosts_works(environment, hosts, tmp_path, at_first, co
         second.follow("guides/hosts.md", at_second)
 
 
+AROUND_THE_LOOP = """\
+#include <zmqnet_service.h>
+
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg)
+{
+    (void)request, (void)txn, (void)reply, (void)reply_bytes, (void)arg;
+    return 0;
+}
+
+int main(void)
+{
+    const struct zmqnet_raft_options log = {.program = "product", .execute = execute};
+    const struct zmqnet_service_options options = {0};
+    struct zmqnet_diag diag;
+    int rc;
+LOOP
+    return rc != 0;
+}
+"""
+
+
+@pytest.mark.limit(120)
+def test_the_code_of_the_guide_to_shipping_works(reader):
+    code = {block.language: block.text for block in blocks("guides/ship.md")}
+    with reader:
+        opening = re.sub(r"/var/(\w+)/", r"\1-", code["python"]).replace("0.0.0.0", "127.0.0.1")
+        inviting = "service.cluster.wait(timeout=60)\nassert service.cluster.invite()\n"
+        (reader.dir / "product.py").write_text(reader.with_ports(opening) + inviting)
+        (reader.dir / "product.c").write_text(AROUND_THE_LOOP.replace("LOOP", code["c"]))
+        for command in [
+            "python3 product.py",
+            "cc product.c $(pkg-config --cflags --libs zmqnet) -o product",
+            "./product 2> product.log & product=$!",
+            "zmqnet wait --log --data product.data",
+            "zmqnet backup last.backup --data product.data",
+            "zmqnet cluster recover last.backup --data product.data",
+            "zmqnet wait --log --data product.data",
+            "kill $product && wait $product",
+        ]:
+            status, output = reader.run(command)
+            assert status == 0, (command, output)
+
+
 def test_every_page_with_code_has_a_test():
     """tests/deploy has that of deploy.md."""
     tests = open(__file__).read()

@@ -96,6 +96,7 @@ CALLS = {
     "peers_shards": "shards",
     "shard_of": "shardOf",
     "backup_open": "openBackup",
+    "backup_list": "backups",
     "node_name": "name",
     "cluster_open": "Cluster",
     "cluster_connect": "Cluster",
@@ -137,6 +138,7 @@ RENAMED = {
     "raft_call.cancel_id": "signal",
     "raft_options.records_bytes_max": "open",
     "backup_schedule.interval_s": "every",
+    "backup_file.bytes": "size",
     "cluster_options.dir": "dataDir",
     "cluster_options.on_end": "error",
 }
