@@ -169,6 +169,11 @@ class Appliance:
         assert answer.code == expected, answer
         return answer.json
 
+    def repeat(self, action, **fields):
+        """For an action that fails if a busy machine seems to be down for a moment."""
+        what = f"{action} succeeds at {self.name}"
+        wait_until(lambda: self.as_admin("POST", action, fields).code == 200, PATIENCE_S, what)
+
     def take(self, product, holder):
         return self.ask("PUT", f"/leases/{product}/{holder}")
 
@@ -233,7 +238,8 @@ class Users(contextlib.AbstractContextManager):
         self._errors = []
         self._numbers = itertools.count()
         self._stop = threading.Event()
-        self._threads = [threading.Thread(target=self._run) for _ in range(3)]
+        self._rounds = [0] * 3  # how many seats each user has finished with
+        self._threads = [threading.Thread(target=self._run, args=(user,)) for user in range(3)]
         for thread in self._threads:
             thread.start()
 
@@ -246,10 +252,11 @@ class Users(contextlib.AbstractContextManager):
             thread.join()
         assert not self._errors
 
-    def _run(self):
+    def _run(self, user):
         try:
             while not self._stop.wait(0 if self.padding else 0.02):
                 self._use_a_seat(next(self._numbers))
+                self._rounds[user] += 1
         except BaseException as error:
             self._errors.append(error)
 
@@ -278,8 +285,14 @@ class Users(contextlib.AbstractContextManager):
             held.is_released = bool(self._ask(number, "DELETE", holder))
 
     def get_seats(self):
-        wanted = len(self.held) + 2 * SEATS
-        wait_until(lambda: self._errors or len(self.held) >= wanted, PATIENCE_S, "new leases")
+        """Waits for new leases, and for the answers to all requests that are in flight."""
+        wanted, before = len(self.held) + 2 * SEATS, list(self._rounds)
+
+        def is_done():
+            have_finished = all(now > then for now, then in zip(self._rounds, before))
+            return self._errors or (have_finished and len(self.held) >= wanted)
+
+        wait_until(is_done, PATIENCE_S, "new leases")
         assert not self._errors
 
     def check_seats(self):
@@ -326,8 +339,7 @@ class Customer:
         assert self.may_have_lost(at, but_not=set())
 
     def may_have_lost(self, at, but_not):
-        """After a purge or a recovery. The users have since got new answers, so the answers from
-        before have arrived."""
+        """After a purge or a recovery. Returns the acknowledged events that are now missing."""
         self.users.get_seats()
         missing = self.missing_events(at, self.users.acknowledged())
         assert not missing & but_not
@@ -357,14 +369,14 @@ def replace(customer, dead, new, *others):
     dead.cut_power()
     customer.users.get_seats()
     others[0].reports("machine_down", dead.name)
-    others[0].do("remove", name=dead.name)
+    others[0].repeat("remove", name=dead.name)
     new.start().join(others[0])
     customer.all_is_well(new, *others)
 
 
 def change_addresses(customer, network, *machines):
     network.move(machines[0].name, f"{NETWORK}.50")
-    machines[0].do("set-licence", product="cad", seats=SEATS)  # which needs the new address
+    machines[0].repeat("set-licence", product="cad", seats=SEATS)  # through the new address
     customer.all_is_well(*machines)
 
     for one in machines:
@@ -444,7 +456,7 @@ def lose_two(customer, survivor, *lost):
 
 
 def shrink(customer, last, running, dead):
-    last.do("remove", name=running.name)
+    last.repeat("remove", name=running.name)
     running.reports("fenced")
     running.stop()
     customer.all_is_well(last, dead)
