@@ -247,7 +247,8 @@ struct zmqnet_recovery {
  * timeout_ms 0 selects no limit, because a large log takes long to copy.
  * recovery   on success, receives the report. May be NULL.
  * Errors:
- * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader
+ * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader, or
+ *                 the machine is running a migration
  * ZMQNET_ECONFIG  a log is not open or has no source, or this release cannot run on the data of a
  *                 source. Pending migrations are rehearsed on a copy, and must succeed. A
  *                 cluster of several machines also refuses the backup of another installation

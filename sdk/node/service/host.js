@@ -343,8 +343,8 @@ export class Host {
             throw error;
         }
         if (replica.state === "member") this.#token = undefined;
-        // Unless somebody can act on the error, the replica stays. It then reports the problem in
-        // health(), and can recover from a backup.
+        // The error helps only if open() reports it, or if another worker takes over. Otherwise
+        // the replica keeps running, so that health() reports the problem and a recovery works.
         const isOpening = this.#settings.waits && !this.#isReady;
         if (replica.fatalObstacle && (isOpening || this.#election.hasPredecessor))
             throw replica.fatalObstacle;

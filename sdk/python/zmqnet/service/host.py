@@ -367,7 +367,8 @@ class Host:
             )
             if not self.settings.is_dedicated and not is_about_to_win:
                 self.is_ready = election.is_other_ready(not is_eligible)
-                self.failure = None if self.is_ready else self.failure
+                if self.is_ready:  # another worker has started the replica
+                    self.failure = None
 
     def _start(self, election: Election) -> None:
         settings = self.settings
@@ -407,10 +408,10 @@ class Host:
                 raise
             self._reopen(running, election)
             return
-        # Unless somebody can act on the error, the replica stays. It then reports the problem in
-        # health(), and can recover from a backup.
+        # The error helps only if open() reports it, or if another worker takes over. Otherwise
+        # the replica keeps running, so that health() reports the problem and a recovery works.
         is_opening = self.settings.waits and not self.is_ready
-        if why := running.why_useless():
+        if why := running.why_fatal():
             if is_opening or self.settings.is_dedicated or election.has_other_code():
                 raise Error(why, lib.ECONFIG)
         if not self.is_ready and (why := running.why_unfit()) and election.has_other_code():

@@ -276,7 +276,7 @@ class RunningReplica:
         reports = (service.report for service in self.services.values())
         return next((report.why for report in reports if report.standing in UNFIT), "")
 
-    def why_useless(self) -> str:
+    def why_fatal(self) -> str:
         """Returns "" unless a release cannot run, and no other replica needs this one's vote."""
         reports = (service.report for service in self.services.values())
         return next((report.why for report in reports if report.is_fatal), "")
