@@ -257,7 +257,7 @@ static void set_renewed_socket(struct zn_datadir *dir, int fd)
 
 void zn_datadir_keep_socket(struct zn_datadir *dir)
 {
-    if (dir->socket_fd >= 0 && zn_local_socket_is_missing(dir->fd, dir->real_path))
+    if (dir->has_socket && zn_local_socket_is_missing(dir->fd, dir->real_path))
         set_renewed_socket(dir, zn_local_socket_listen(dir->fd, dir->real_path));
 }
 
@@ -300,7 +300,7 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
     /* The numbers stay, since other threads use them. */
     if (rc == 0 && (zn_fs_dup(fresh.lock_fd, dir->lock_fd) < 0 || zn_fs_dup(fresh.fd, dir->fd) < 0))
         rc = zn_fault_io(fault, "", errno);
-    if (rc == 0 && dir->socket_fd >= 0)
+    if (rc == 0 && dir->has_socket)
         set_renewed_socket(dir, zn_local_socket_listen(dir->fd, dir->real_path));
     zn_listing_free(&listing);
     zn_datadir_close(&fresh);

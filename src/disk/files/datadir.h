@@ -106,8 +106,8 @@ int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
  * the listening descriptor, which the caller closes, or -1. zn_datadir_close() removes the socket's
  * file. Returns 0 or an errno. */
 int zn_datadir_listen(struct zn_datadir *dir, int *fd);
-/* Creates the local socket again if its file is gone, for example because a cleanup job has deleted
- * it. If that fails, the next call tries again. */
+/* Creates the local socket if its file is missing, because zn_datadir_listen() has failed or a
+ * cleanup job has deleted the file. If that fails, the next call tries again. */
 void zn_datadir_keep_socket(struct zn_datadir *dir);
 void zn_datadir_close(struct zn_datadir *dir);
 /* Sets whether a child of fork() closes the descriptors, which is the default. One of the

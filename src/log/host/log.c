@@ -129,12 +129,13 @@ static int add_to_node(struct zn_log *log, struct zn_log_server server, struct z
     return zn_error_set_for_path(diag, rc, path, ": %s", zmqnet_error_text(rc));
 }
 
-/* Some file systems cannot hold a socket. The replica is useful without one. */
+/* Some file systems cannot hold a socket. The replica is useful without one, and keeps trying,
+ * because the cause may also be a shortage that passes. */
 static void open_local_socket(const struct zn_log *log, zmqnet_node *node)
 {
     int fd;
     int error = zn_logstore_listen(log->handle.actor->store, &fd);
-    if (fd >= 0)
+    if (fd >= 0 || error != 0)
         zn_node_add_local_socket(node, fd);
     if (error != 0)
         zn_logger_write(zn_node_logger(node), ZMQNET_LEVEL_WARN, "mesh.no_local_socket",

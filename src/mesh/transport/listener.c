@@ -190,7 +190,7 @@ static bool watch_one(struct zn_transport *t, int i, bool watch)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_listener(t, i)};
     int operation = watch ? EPOLL_CTL_ADD : EPOLL_CTL_DEL;
-    return zn_poller_control(t->epoll_fd, operation, fd_of(t, i), &event) == 0;
+    return fd_of(t, i) < 0 || zn_poller_control(t->epoll_fd, operation, fd_of(t, i), &event) == 0;
 }
 
 bool zn_listener_watch(struct zn_transport *t, bool watch)
@@ -209,7 +209,8 @@ void zn_transport_replace_local_socket(struct zn_transport *t, int old_fd, int f
         if (t->local_fds[i] != old_fd)
             continue;
         bool was_watched = watch_one(t, ZN_LISTENERS_MAX + i, false);
-        zn_socket_close(old_fd);
+        if (old_fd >= 0)
+            zn_socket_close(old_fd);
         t->local_fds[i] = fd;
         if (was_watched && !watch_one(t, ZN_LISTENERS_MAX + i, true))
             zn_timer_set(&t->timers, &t->listen_timer, t->now_us + ZN_STARVED_US);
@@ -274,5 +275,6 @@ void zn_listener_close(struct zn_transport *t)
 {
     close_network(t);
     while (t->locals_n > 0)
-        zn_socket_close(t->local_fds[--t->locals_n]);
+        if (t->local_fds[--t->locals_n] >= 0)
+            zn_socket_close(t->local_fds[t->locals_n]);
 }

@@ -77,7 +77,7 @@ void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_
 /* Returns whether the transport listens only at addresses that no other machine can reach. */
 bool zn_transport_is_local(const struct zn_transport *t);
 /* Takes over a listening local socket, before zn_transport_begin(). There may be one for each
- * log. */
+ * log. -1 reserves the place for a socket that could not be created yet. */
 void zn_transport_add_local_socket(struct zn_transport *t, int fd);
 /* Takes over `fd` in place of the local socket `old_fd`, and closes `old_fd`. */
 void zn_transport_replace_local_socket(struct zn_transport *t, int old_fd, int fd);

@@ -192,9 +192,9 @@ int zn_local_socket_listen(int dir, const char *path)
 
 bool zn_local_socket_is_missing(int dir, const char *path)
 {
-    (void)dir;
+    struct sim_machine *machine = sim_this_machine();
     (void)path;
-    return false;
+    return !sim_tcp_listener(machine, machine->address, LOCAL_SOCKET_PORT, sim_fs_inode(dir));
 }
 
 void zn_local_socket_remove(int dir) { (void)dir; }

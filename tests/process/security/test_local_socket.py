@@ -233,6 +233,18 @@ def test_a_replica_runs_without_a_socket_and_keeps_a_file_of_that_name():
         assert (log.dir / "alpha" / SOCKET).read_text() == "mine"
 
 
+def test_a_socket_that_could_not_be_created_at_first_is_created_later():
+    with Log(1) as log:
+        data = log.dir / "alpha"
+        data.mkdir(0o700)
+        (data / SOCKET).touch()
+        log.begin("alpha")
+        (data / SOCKET).unlink()
+        wait_until((data / SOCKET).is_socket, 60, "the socket exists")
+        is_healthy(data)
+        assert log.end("alpha") == 0 and not (data / SOCKET).exists()
+
+
 @pytest.mark.parametrize("length", [95, 96, 97, 1000])
 def test_the_path_may_be_longer_than_a_socket_address(length):
     with Log(1) as log:
