@@ -170,7 +170,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_join(const char *dir, const char *t
 /* Wait until the machine is running, is a member, and is ready in its role in all of its logs. The
  * function also waits while no replica is running in `dir`.
  * Errors:
- * ZMQNET_ECONFIG    the machine's release is refused, or its migration has failed */
+ * ZMQNET_ECONFIG    the machine's release is refused or outdated, or its migration has failed */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_wait(const char *dir, uint32_t timeout_ms,
                                                   struct zmqnet_diag *diag);
 

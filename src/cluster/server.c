@@ -123,14 +123,22 @@ static const char *find_unreadiness(struct zn_cluster *cluster)
                : "the machine has no contact with a majority of the cluster";
 }
 
+static bool is_one_of(const char *word, const char *const *words)
+{
+    for (; word && *words; words++)
+        if (strcmp(word, *words) == 0)
+            return true;
+    return false;
+}
+
 /* Returns why the machine's release will not become ready by waiting, or NULL. */
 static const char *find_unfit_release(struct zn_cluster *cluster)
 {
+    static const char *const unfit[] = {"failed", "refused", "outdated", NULL};
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     for (const struct zmqnet_raft_status *log = status->logs; log < status->logs + status->logs_n;
          log++)
-        if (!log->ready &&
-            (strcmp(log->standing, "failed") == 0 || strcmp(log->standing, "refused") == 0))
+        if (!log->ready && is_one_of(log->standing, unfit))
             return log->standing_reason;
     return NULL;
 }
@@ -156,14 +164,6 @@ static void enqueue(struct zn_cluster *cluster, const struct zn_manager_message 
     json_decref(request);
     conclude(cluster, m, ZN_VERDICT_WAITS, ZMQNET_EUNKNOWN,
              "the machine is busy, or is restarting");
-}
-
-static bool is_one_of(const char *op, const char *const *ops)
-{
-    for (; op && *ops; ops++)
-        if (strcmp(op, *ops) == 0)
-            return true;
-    return false;
 }
 
 /* The functions below return false if the sender may not make the request. */

@@ -129,6 +129,8 @@ class Managed:
 
         for name in names:
             wait_until(lambda name=name: has_them(name), 30, f"{name} knows {names}")
+            # Only this command also waits for the machine's vote in the system log.
+            wait_until(lambda name=name: self.at(name, "wait", "--log").code == 0, 30, "wait --log")
 
     def texts(self, name):
         """The entries that the machine's process has applied."""

@@ -9,13 +9,18 @@
  * 4: no replica does; 7, at once: no replica answers, and one refuses our key; 130 or 143 after a
  * signal.
  */
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/limits.h"
+#include "cluster/directory.h"
+#include "mesh/peers/managed.h"
 #include "os/clock.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
 #include "tools/cli/views/views.h"
+#include "zmqnet_cluster.h"
 
 #define INTERVAL_MS 20
 #define QUERY_MS 250 /* a stopped replica delays the next poll by this much */
@@ -161,6 +166,19 @@ static void warn_of_releases(const struct zn_survey *survey)
                                own->program, name, own->standing_reason);
 }
 
+/* The status does not show the system log of a managed cluster. Until a new machine votes there,
+ * the loss of another machine could block every change of the cluster. */
+static bool votes_on_changes(struct waiting *w)
+{
+    const char *dir = w->views->o->local_data;
+    struct zmqnet_diag why;
+    if (!dir || access(zn_path_in(dir, ZN_MACHINE_FILE).text, F_OK) != 0 ||
+        zmqnet_cluster_wait(dir, QUERY_MS, &why) != ZMQNET_EUNKNOWN)
+        return true;
+    snprintf(w->log, sizeof w->log, "%.*s", (int)sizeof w->log - 1, why.text);
+    return false;
+}
+
 /* With -n, the other replicas are asked only about their log. */
 static bool log_is_healthy(struct waiting *w, uint64_t end_us)
 {
@@ -171,7 +189,8 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
         zn_views_query(v, QUERY_MS, end_us);
     }
     bool is_healthy = (!v->o->log || zn_survey_is_complete(&v->survey, w->log)) &&
-                      zn_survey_tolerates_failure(&v->survey, &w->fragile);
+                      zn_survey_tolerates_failure(&v->survey, &w->fragile) &&
+                      (!v->o->log || votes_on_changes(w));
     zn_text_free(&w->shards);
     if (!is_healthy)
         describe_fragile_shards(w);
