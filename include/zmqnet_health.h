@@ -45,6 +45,7 @@ enum zmqnet_verdict {
     X(NO_ANSWER, 1, "no_answer", UNAVAILABLE)                                                      \
     X(FENCED, 53, "fenced", UNAVAILABLE)                                                           \
     X(CONFLICT, 2, "conflict", UNAVAILABLE)                                                        \
+    X(DATA_LOST, 56, "data_lost", UNAVAILABLE)                                                     \
     X(NOT_SET_UP, 3, "not_set_up", UNAVAILABLE)                                                    \
     X(MAJORITY_LOST, 4, "majority_lost", UNAVAILABLE)                                              \
     X(NO_MAJORITY, 5, "no_majority", UNAVAILABLE)                                                  \

@@ -806,8 +806,8 @@ typedef void zmqnet_raft_reader(int status, void *arg);
  * call       the options of the call, or NULL for the defaults.
  * reader     runs only if the read succeeds, and never after this function has returned. May be
  *            NULL if any thread can safely read the state.
- * Returns 0, ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_ECONFLICT, ZMQNET_EINVAL, ZMQNET_ECLOSED,
- * ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM, or:
+ * Returns 0, ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_ECONFLICT, ZMQNET_ECLUSTER, ZMQNET_EINVAL,
+ * ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM, or:
  * ZMQNET_ENOLEADER  no leader confirmed the read in time
  * ZMQNET_EFULL      too many calls are pending, or other callbacks kept the read from running in
  *                   time
@@ -884,6 +884,7 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * ZMQNET_EUNKNOWN    the backup timed out
  * ZMQNET_EDIVERGED   the state has diverged or is disputed
  * ZMQNET_ECONFLICT   another replica has an unrelated log of the same name
+ * ZMQNET_ECLUSTER    the machine is joining a managed cluster, is recovering, or is fenced
  * ZMQNET_EPROTO      the snapshot was corrupt or had disappeared in each of three attempts
  * ZMQNET_ESTATE      the replica cannot take a snapshot or has not been started, or the existing
  *                    file is further ahead or from an unrelated log

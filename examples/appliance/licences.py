@@ -82,6 +82,8 @@ class Licences:
             zmqnet.cancel_timer(f"lease {lease.seat} {product}")
             del self.leases[product, lease.seat]
             self._record("released", product, holder)
+        elif product not in self.licences:  # such as at a machine that has not joined yet
+            raise zmqnet.Refused(404, f"There is no licence for {product}.")
 
     @zmqnet.command(internal=True)
     def expire(self, product: str, seat: int) -> None:

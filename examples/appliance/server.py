@@ -177,7 +177,8 @@ async def reset_clock() -> None:
 
 @admin.get("/backups")
 async def backups() -> list[zmqnet.BackupFile]:
-    return await service.operator.backups()
+    # JSON cannot contain a name that is not valid UTF-8.
+    return [file for file in await service.operator.backups() if file.path.name.isprintable()]
 
 
 async def listed_backup(path: Text) -> Path:

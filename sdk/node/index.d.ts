@@ -1113,7 +1113,7 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * Wait until this replica has applied every entry that was acknowledged before this call.
      * Reading the state directly is then linearizable. A replica that stores no entries, such as a
      * witness, must use read() instead.
-     * @throws {NoLeader | MeshError} EDIVERGED, EAPPLY, ECONFLICT
+     * @throws {NoLeader | MeshError} EDIVERGED, EAPPLY, ECONFLICT, ECLUSTER
      */
     barrier(options?: ReadOptions): Promise<void>;
     /** Get the status of a log synchronously. Unlike status(), this method does not fill `members`,

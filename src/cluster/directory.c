@@ -67,11 +67,11 @@ int zn_machine_delete_tree(int dir, const char *name)
     return zn_fs_fsync(dir) == 0 ? delete_entry(dir, DELETED_DIR) : errno;
 }
 
-int zn_machine_set_logs_aside(int dir, uint64_t aside_id)
+int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id)
 {
-    char name[32];
-    snprintf(name, sizeof name, ZN_ASIDE_FORMAT, (unsigned)aside_id);
-    if (zn_fs_rename(dir, ZN_MACHINE_LOGS, name) != 0 && errno != ENOENT)
+    char aside[32];
+    snprintf(aside, sizeof aside, ZN_ASIDE_FORMAT, (unsigned)aside_id);
+    if (zn_fs_rename(dir, name, aside) != 0 && errno != ENOENT)
         return errno;
     return zn_fs_fsync(dir) == 0 ? 0 : errno;
 }

@@ -7,7 +7,7 @@
  *     cluster/       the data directory of the system log
  *     recovery/      during a recovery: the backups from which the logs continue
  *     joining/       during a first join: empty logs, which stand in for those of another cluster
- *     aside-ID/      what `log` contained before a join or a recovery. Only people delete it
+ *     aside-ID/      what `log` contained before a join, a recovery or damage; never deleted
  *     deleted/       the remains of a deletion that a crash has interrupted
  *
  * The functions block.
@@ -37,7 +37,7 @@ struct zn_path zn_recovery_path(const char *dir, const char *log);
 /* Both functions can be repeated after a crash, make their result durable, and return 0 or an
  * errno. */
 int zn_machine_delete_tree(int dir, const char *name);
-int zn_machine_set_logs_aside(int dir, uint64_t aside_id);
+int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id);
 
 /* What the directory of the program's logs contains. */
 enum zn_logs_found {

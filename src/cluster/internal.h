@@ -14,6 +14,7 @@
  *   changes.c     commits or forwards edits, takes second steps, and rotates the key
  *   sync.c        asks the other machines for documents and reports, and finds their addresses
  *   system_log.c  the log that orders the versions of the document
+ *   damage.c      lets a machine start although the directory of its logs is damaged
  *   install.c     stores the state, and then passes it to the node
  *   directory.c   the machine's directory
  *   state.c       the machine's file
@@ -175,6 +176,12 @@ json_t *zn_cluster_take_answer(struct zn_exchange *exchange);
 char *zn_answer_to_text(struct zn_answer *answer);
 /* Returns the verdict of an answer, and sets `diag` unless it is DONE. Any thread. */
 enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag);
+
+/* ---- damage.c ---- */
+
+/* Sets aside the files that would keep a log from starting, and updates state.logs. Call it before
+ * any log is opened. Returns 0, or the code of `diag`. */
+int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag);
 
 /* ---- system_log.c ---- */
 

@@ -364,8 +364,10 @@ static void enter(const struct joining *j, const struct zn_document *document)
     struct zn_machine_state *state = &cluster->state;
     /* A machine that has never had a role has no data, so its node can simply continue. */
     if (state->standing != ZN_UNJOINED || cluster->has_stand_in_logs ||
-        strcmp(state->name, j->name) != 0)
+        strcmp(state->name, j->name) != 0) {
         state->aside_id = zn_rand_incarnation();
+        state->logs = ZN_LOGS_NEW;
+    }
     state->standing = ZN_JOINED;
     state->document = *document;
     memmove(state->name, j->name, strlen(j->name) + 1);

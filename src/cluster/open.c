@@ -78,6 +78,8 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
                        "or has recovered. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
     }
+    if (cluster->state.logs == ZN_LOGS_LOST && !options->restore)
+        options->replace = true;
     if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
@@ -90,11 +92,23 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     return 0;
 }
 
-/* The operations need a local socket, and only a log has one. */
+/* If the write fails, the thread repeats it. */
+static void note_first_manifest(struct zn_cluster *cluster)
+{
+    struct zmqnet_diag unread;
+    if (cluster->state.logs != ZN_LOGS_NEW ||
+        zn_fs_access(zn_path_in(cluster->log_dir.text, ZN_MANIFEST_NAME).text) != 0)
+        return;
+    cluster->state.logs = ZN_LOGS_OPENED;
+    (void)zn_cluster_commit(cluster, &unread);
+}
+
 static int prepare_start(void *arg)
 {
     struct zn_cluster *cluster = arg;
     struct zmqnet_diag diag = {0};
+    note_first_manifest(cluster);
+    /* The operations need a local socket, and only a log has one. */
     if (cluster->system_log || zn_logs_of(cluster->node))
         return 0;
     int rc = zn_system_log_open(cluster, &diag);
@@ -258,8 +272,9 @@ static int finish_moves(const struct opening *o)
     struct zn_machine_state *state = &cluster->state;
     if (state->aside_id == 0 && !state->resets_system_log)
         return 0;
-    int error =
-        state->aside_id != 0 ? zn_machine_set_logs_aside(cluster->dir_fd, state->aside_id) : 0;
+    int error = 0;
+    if (state->aside_id != 0)
+        error = zn_machine_set_aside(cluster->dir_fd, ZN_MACHINE_LOGS, state->aside_id);
     if (error == 0)
         error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
     if (error == 0)
@@ -302,6 +317,7 @@ static int begin_state(struct opening *o)
     bool joins = cluster->first_join.token != NULL;
     enum zn_logs_found found;
     o->has_file = false;
+    state->logs = ZN_LOGS_NEW;
     if (zn_fs_access(zn_path_in(cluster->dir, ZN_MANIFEST_NAME).text) == 0)
         return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
                                      " is the data directory of a replica of a peers file. Nothing "
@@ -499,6 +515,8 @@ static int attach(struct opening *o)
         zn_host_port_parse(cluster->advertised, own.port, &advertised))
         zn_host_port_write(&advertised, cluster->advertised);
     int rc = finish_moves(o);
+    if (rc == 0)
+        rc = zn_damage_set_aside(cluster, o->diag);
     if (rc == 0)
         rc = zn_machine_list_logs(cluster->log_dir.text, &cluster->stored_logs, o->diag);
     /* A full disk must not keep a machine from starting just because its port has changed. */

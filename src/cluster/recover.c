@@ -444,6 +444,7 @@ static int begin_epoch(struct recovering *r)
                     zn_rand_incarnation());
     memset(&cluster->view, 0, sizeof cluster->view);
     state->aside_id = zn_rand_incarnation();
+    state->logs = ZN_LOGS_NEW;
     state->restores = true;
     say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
         (unsigned)state->aside_id);

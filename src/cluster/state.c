@@ -105,6 +105,8 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     zn_json_put(&object, "used_invitation", zn_json_key(state->used_invitation));
     zn_json_put(&object, "aside_id", zn_json_id(state->aside_id));
     zn_json_put(&object, "resets_system_log", json_boolean(state->resets_system_log));
+    zn_json_put(&object, "has_opened_logs", json_boolean(state->logs != ZN_LOGS_NEW));
+    zn_json_put(&object, "has_lost_logs", json_boolean(state->logs == ZN_LOGS_LOST));
     zn_json_put(&object, "restores", json_boolean(state->restores));
     zn_json_put(&object, "dropped", dropped_to_json(state));
     if (state->standing == ZN_UNJOINED)
@@ -192,6 +194,8 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
     zn_key_derive(state->keys->public_key, state->keys->secret_key);
     state->resets_system_log = zn_json_is_set(object, "resets_system_log");
     state->restores = zn_json_is_set(object, "restores");
+    if (zn_json_is_set(object, "has_opened_logs"))
+        state->logs = zn_json_is_set(object, "has_lost_logs") ? ZN_LOGS_LOST : ZN_LOGS_OPENED;
     bool is_valid =
         zn_json_get_name(managed, "machine", state->name) && state->name[0] &&
         zn_json_get_name(object, "given_name", state->given_name) &&

@@ -19,6 +19,14 @@ enum zn_standing_in_cluster {
     ZN_SUPERSEDED,
 };
 
+/* What the machine knows about the directory of its logs. Without this knowledge, a machine that
+ * has lost that directory would begin empty logs, and would look healthy. */
+enum zn_logs_history {
+    ZN_LOGS_NEW,    /* the directory need not exist yet */
+    ZN_LOGS_OPENED, /* the directory has had a manifest */
+    ZN_LOGS_LOST,   /* that manifest was lost, and no log has begun in the directory since */
+};
+
 struct zn_machine_state {
     enum zn_standing_in_cluster standing;
     char name[ZN_NAME_MAX + 1];
@@ -40,6 +48,7 @@ struct zn_machine_state {
      * this id, and deletes the system log. 0: nothing is to be set aside. */
     uint64_t aside_id;
     bool resets_system_log;
+    enum zn_logs_history logs;
     bool restores; /* the logs start from the backups in ZN_RECOVERY_DIR */
 
     /* The machines that the last recovery has dropped. */

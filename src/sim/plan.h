@@ -273,6 +273,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* The target gets a new address. With amount=1, all machines do. With amount=2, all */        \
     /* machines exchange their addresses. */                                                       \
     X(READDRESS, "readdress", OPERATOR, 2)                                                         \
+    /* The target's logs are damaged. With amount=1, the target is the only machine. */            \
+    X(DAMAGE, "damage", OPERATOR, 1)                                                               \
     X(RECOVER, "recover", OPERATOR, 4) /* `amount` is an enum sim_recovery */
 
 enum sim_action {

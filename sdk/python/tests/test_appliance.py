@@ -140,6 +140,11 @@ class Appliance:
         (self._dir / "clock.new").symlink_to(str(error_s))
         (self._dir / "clock.new").replace(self._dir / "clock")
 
+    def damage_data(self):
+        for path in self._dir.glob("licences.data/log/**/*"):
+            if path.is_file():
+                path.write_bytes(bytes(path.stat().st_size))
+
     def ask(self, method, path, body=None, headers=()):
         """Returns None if the connection fails."""
         connection = http.client.HTTPConnection(
@@ -355,7 +360,8 @@ def grow(customer, alpha, bravo, charlie):
     alpha.start().do("set-licence", product="cad", seats=SEATS)
     customer.all_is_well(alpha)
     assert customer.users.held[0].start >= installed_at + LEASE_SECONDS
-    bravo.start().join(alpha)
+    assert bravo.start().ask("DELETE", "/leases/cad/somebody").code == 404, "it has not joined"
+    bravo.join(alpha)
     bravo.reports("no_failover")
     charlie.start().do("set-licence", product="tried out", seats=1)
     token = bravo.do("invite")
@@ -535,6 +541,18 @@ def return_to_a_backup(customer, sole):
     customer.all_is_well(sole)
 
 
+def lose_the_only_copy(customer, sole):
+    known, stored = sole.get("backups"), customer.users.acknowledged()
+    sole.do("back-up")
+    [backup] = (backup for backup in sole.get("backups") if backup not in known)
+    sole.cut_power()
+    sole.damage_data()
+    sole.start().reports("data_lost")
+    assert sole.do("restore", path=backup["path"])["may_have_lost_writes"]
+    customer.may_have_lost(sole, but_not=stored)
+    customer.all_is_well(sole)
+
+
 @pytest.mark.needs("network namespaces")
 @pytest.mark.limit(600)
 def test_the_life_of_an_installation():
@@ -555,6 +573,7 @@ def test_the_life_of_an_installation():
             fill_the_store(customer, bravo)
             boot_all_in_the_future(customer, bravo)
             return_to_a_backup(customer, bravo)
+            lose_the_only_copy(customer, bravo)
 
 
 # ---- one machine, on loopback ----

@@ -462,6 +462,20 @@ def test_a_cluster_refuses_a_backup_from_before_a_join(machines):
     assert "another installation" in report["text"]
 
 
+@pytest.mark.parametrize("files", ["wal-*", "**/METADATA", "MANIFEST"])
+def test_a_sole_machine_with_corrupt_data_recovers_from_a_backup(machines, mesh, files):
+    [alpha] = machines.cluster_of(1)
+    assert alpha.ask("backup", path="last.backup") and add(alpha, "rum") == 2
+    alpha.proc.kill()
+    for path in (mesh.dir / "alpha/log").glob(files):
+        path.write_bytes(b"x" * path.stat().st_size)
+
+    alpha = machines.open("alpha", wait=False)
+    wait_until(lambda: codes(alpha)[:1] == ["data_lost"], 60, "the machine reports the loss")
+    assert alpha.cluster("recover", backup="last.backup", timeout=120)["may_have_lost_writes"]
+    assert add(alpha, "gin") == 2
+
+
 # ---- a release that does not fit the data ----
 
 SHOP_2 = SHOP | {"version": 2}

@@ -453,7 +453,7 @@ struct zn_wait {
 struct zn_wal_recovery {
     struct zn_scan_job {
         struct zn_wal_job job;
-        bool may_lose; /* other members can resend what a quarantine removes */
+        bool may_lose; /* as in struct zn_claim */
         struct zn_fault quarantinable;
         /* The results. */
         struct zn_wal wal;
@@ -589,7 +589,7 @@ void zn_directory_assert_invariants(const struct zn_directory *dir);
 struct zn_recovery_job {
     struct zn_file_job job;
     struct zn_recovery_reader reader;
-    bool may_lose;                 /* other members can resend lost data */
+    bool may_lose;                 /* as in struct zn_claim */
     struct zn_fault quarantinable; /* as in struct zn_wait */
     /* The number of the first segment that this process writes, or 0 if the WAL has not been
      * recovered yet. */

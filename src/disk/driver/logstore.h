@@ -277,20 +277,19 @@ struct zn_recovery_reader {
 };
 
 /* Verifies the snapshot, and the WAL unless another store has done so. Then replays the log's
- * records. If other members can resend lost data, then:
+ * records. With `may_lose`, which is as in struct zn_claim:
  *
  *   - A corrupt file is quarantined at once.
  *   - An unreadable file is kept, because it may be valid. The result is 0, but
  *     zn_logstore_awaits_file() is true. The store retries with the same reader, and finally
  *     reports ZN_LOGSTORE_RECOVERED.
  *
- * Without other members, both cases are errors and change nothing. A subdirectory that belongs to
+ * Without `may_lose`, both cases are errors and change nothing. A subdirectory that belongs to
  * no log accepts no records until zn_logstore_begin_log(). Its store never waits for the WAL. It
  * repeats its recovery once the WAL can be read, and reports ZN_LOGSTORE_RECOVERED only if that
  * fails permanently. */
 int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_reader *reader,
-                        bool has_other_members, struct zn_recovered *recovered,
-                        struct zn_fault *fault);
+                        bool may_lose, struct zn_recovered *recovered, struct zn_fault *fault);
 
 /* Call this after the recovery. Returns whether the log has any record or snapshot, or has a file
  * that cannot be read. */

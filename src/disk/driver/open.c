@@ -359,15 +359,14 @@ static int recover(struct zn_logstore *store, bool has_log, struct zn_fault *fau
 }
 
 int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_reader *reader,
-                        bool has_other_members, struct zn_recovered *recovered,
-                        struct zn_fault *fault)
+                        bool may_lose, struct zn_recovered *recovered, struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_directory *dir = store->dir;
     struct zn_recovery_job *job = &store->opener.job;
     bool has_log = store->files.metadata.origin.group_id != 0;
     job->reader = *reader;
-    job->may_lose = has_other_members && has_log;
+    job->may_lose = may_lose && has_log;
     job->storage_id = store->files.metadata.storage_id;
     if (dir->recovery.wait.unreadable.code != 0) /* the other logs have been told */
         zn_jobs_notice(store, ZN_LOGSTORE_FAILING, &dir->recovery.wait.unreadable)->work =
@@ -375,7 +374,7 @@ int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_read
 
     const struct zn_fault *cause = &dir->recovery.job.quarantine_cause;
     bool is_first = !dir->has_wal && dir->recovery.wait.unreadable.code == 0;
-    int rc = zn_wal_recovery_scan(dir, has_other_members, fault);
+    int rc = zn_wal_recovery_scan(dir, may_lose, fault);
     if (rc == 0)
         rc = recover(store, has_log, fault);
     *recovered = job->recovered;

@@ -261,7 +261,7 @@ static int begin(struct zn_logdir *log, const struct zn_claim *claim, struct zn_
     const char *name = zn_datafile_log(&log->file);
     bool is_lost = zn_manifest_entries_find(&dir->entries, name) != NULL;
     ZN_SOMETIMES(is_lost, "a start misses the subdirectory of a log");
-    if (is_lost && !claim->has_other_members && !claim->restores)
+    if (is_lost && !claim->may_lose && !claim->restores)
         return missing(log, fault);
 
     struct zn_metadata *metadata = &log->metadata;

@@ -67,8 +67,8 @@ bool zn_logdir_is_displaced(const struct zn_logdir *log);
 /* Describes the replica that opens a log, and how a lost subdirectory can be replaced. */
 struct zn_claim {
     const char *replica;
-    bool has_other_members; /* other members can resend the log */
-    bool restores;          /* a backup will be restored next */
+    bool may_lose; /* other members can resend the log, or a recovery can replace it */
+    bool restores; /* a backup will be restored next */
     /* The replica stores the log, so the WAL records of a lost subdirectory are worth
      * quarantining. */
     bool keeps_log;

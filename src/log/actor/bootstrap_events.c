@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "log/actor/datadir.h"
 #include "log/actor/events.h"
 
 #define REPORT_WAITING(actor, ...)                                                                 \
@@ -102,6 +103,13 @@ void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bo
     const struct zn_blocked blocked = zn_bootstrap_find_blocked(bootstrap, actor->roster);
     if (!zn_bootstrap_should_tell(bootstrap, blocked, actor->now_us))
         return;
+    bool lacks_log =
+        blocked.reason == ZN_BLOCKED_ONLY_JOINS || blocked.reason == ZN_BLOCKED_LOG_EXISTS;
+    if (lacks_log && zn_actor_is_recoverable(actor) && !bootstrap->options.restores) {
+        REPORT_WAITING(actor, "this machine has lost its data, and no running machine has a copy. "
+                              "Start the other machines, or recover from a backup");
+        return;
+    }
     switch (blocked.reason) {
     case ZN_BLOCKED_LOST_MAJORITY:
         REPORT_WAITING(actor,

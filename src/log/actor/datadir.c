@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "log/actor/schedule.h"
 #include "os/fs.h"
 
@@ -25,15 +26,20 @@ struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *
     return store;
 }
 
-struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members)
+struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool may_lose)
 {
     const struct zn_replica *self = zn_roster_self(actor->roster);
     return (struct zn_claim){
         .replica = self->name,
-        .has_other_members = has_other_members,
+        .may_lose = may_lose,
         .restores = actor->options->restore != NULL,
         .keeps_log = self->wanted != ZMQNET_ROLE_NONE,
     };
+}
+
+bool zn_actor_is_recoverable(const struct zn_actor *actor)
+{
+    return zn_node_is_managed(actor->node) && !zn_name_is_system_log(actor->options->name);
 }
 
 bool zn_actor_has_other_name(const struct zn_actor *actor)

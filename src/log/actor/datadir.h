@@ -16,9 +16,11 @@
  * struct zn_logstore_options. Returns NULL if memory is short. */
 struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool);
 
-/* Returns the claim with which this replica locks the directory. `has_other_members` says whether
- * other replicas could send this replica any data that it has lost. */
-struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members);
+/* Returns the claim with which this replica locks the directory. */
+struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool may_lose);
+/* Returns whether this is a program's log in a managed cluster. Such a log starts even if it has
+ * lost data that no other member has, because a recovery needs a running machine. */
+bool zn_actor_is_recoverable(const struct zn_actor *actor);
 /* Returns whether the directory belongs to a replica of another name. */
 bool zn_actor_has_other_name(const struct zn_actor *actor);
 

@@ -159,7 +159,7 @@ static void examine_faults(struct zn_findings *f, const struct zn_survey_log *r,
         ZN_ADVISE(f,
                   "Its log has yielded to another log. To join that log, move the data directory "
                   "aside, and start the replica with the option `replace`.");
-    } else if (own->blocker[0] != '\0') {
+    } else if (own->blocker[0] != '\0' && !zn_outage_has_lost_only_copy(r)) {
         ZN_FOUND(f, MACHINE_BLOCKED, name, true, "%s is waiting for an administrator.", name);
         ZN_ADVISE(f, "The replica reports: %s.", own->blocker);
     }
@@ -227,6 +227,8 @@ static void examine_space(struct zn_findings *f, const char *name,
         ZN_FOUND(f, BACKUP_OVERDUE, name, true, "%s has no recent backup.", name);
         if (own->backup_error[0] != '\0')
             ZN_ADVISE(f, "Its scheduled backup fails: %s. Remove the cause.", own->backup_error);
+        else if (!own->ready)
+            ZN_ADVISE(f, "The replica is not ready, so repair the other problems first.");
         else
             ZN_ADVISE(f, "Its scheduled backup does not finish. Check the disk of the backups.");
         ZN_ADVISE(f, "The replica retries by itself.");

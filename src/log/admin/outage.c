@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/admin/outage.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/names.h"
 #include "log/admin/releases.h"
+#include "mesh/peers/peers.h"
 #include "mesh/wire/status_fields.h"
 
 /* The members of a new log join it a moment after each other, and look as if they had lost their
@@ -26,6 +28,7 @@ struct census {
     size_t lost_n;         /* they have lost entries or votes */
     size_t working_n;      /* they can vote and store entries */
     size_t full_n;         /* the working voters whose disks have no room */
+    size_t overflowed_n;   /* they do not work, because a write has found their disks full */
     size_t ready_n;        /* they would keep the log available if others failed */
     size_t ready_copies_n; /* the ready voters that could execute the writes */
     uint32_t waiting_s;    /* the longest time for which a working voter has not been ready */
@@ -63,6 +66,8 @@ static struct census take_census(const struct zn_survey_log *r)
             bool is_of_release = !zn_survey_may_execute(own) && !zn_survey_stands(own, "outdated");
             if (own->waiting_s > c.waiting_s && !is_of_release)
                 c.waiting_s = own->waiting_s;
+        } else if (!own->yielded) {
+            c.overflowed_n += own->disk_error == ENOSPC || own->disk_error == EDQUOT;
         }
     }
     return c;
@@ -109,6 +114,13 @@ static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log 
 
 void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n)
 {
+    if (of_n == 1) {
+        ZN_FOUND(f, NO_MAJORITY, "", true,
+                 "Writes have stopped, because the machine with the data is not working.");
+        ZN_ADVISE(f, "Repair the other problems in this report, and keep the data directory. "
+                     "Writes then resume by themselves.");
+        return;
+    }
     ZN_FOUND(f, NO_MAJORITY, "", true,
              "Writes have stopped, because only %zu of %zu machines %s working, and %zu %s needed.",
              working_n, of_n, working_n == 1 ? "is" : "are", of_n / 2 + 1, of_n < 2 ? "is" : "are");
@@ -187,6 +199,23 @@ static bool check_leader(struct zn_findings *f, const struct zn_survey_log *r,
     return true;
 }
 
+bool zn_outage_has_lost_only_copy(const struct zn_survey_log *r)
+{
+    const zmqnet_peers *peers = r->survey->peers;
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, zn_survey_name(r->survey, 0));
+    return peers->managed.is_on && peers->n == 1 && own &&
+           (own->recovering || (own->term == 0 && own->blocker[0] != '\0'));
+}
+
+static void report_data_lost(struct zn_findings *f, const char *name)
+{
+    ZN_FOUND(f, DATA_LOST, name, true,
+             "Writes have stopped, because the data of %s is damaged or missing.", name);
+    ZN_ADVISE(f, "No other machine has a copy. Check the disk, and return to the latest backup: "
+                 "zmqnet cluster recover BACKUP. Without a backup, a recovery continues with the "
+                 "data that is still intact, if there is any.");
+}
+
 /* Returns whether the log accepts writes, and otherwise reports the first reason that applies. */
 static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
                          const struct census *c)
@@ -195,7 +224,9 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
     /* The census lacks the voters that are being removed, if they are up. Only a leader proves that
      * they complete a majority. */
     bool may_lack_voters = zn_survey_has_leader(r) && r->status->unlisted[0] != '\0';
-    if (awaits_bootstrap(r)) {
+    if (zn_outage_has_lost_only_copy(r)) {
+        report_data_lost(f, zn_survey_name(r->survey, 0));
+    } else if (awaits_bootstrap(r)) {
         report_not_set_up(f, r, c);
     } else if (!zn_survey_has_leader(r) && c->lost_n > 0 && c->voters_n - c->lost_n < majority) {
         ZN_FOUND(f, MAJORITY_LOST, "", true,
@@ -211,7 +242,10 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
                           : "restore a backup. To save the remaining data as a backup for a new "
                             "log, run: zmqnet backup --survivors FILE");
     } else if (c->working_n < majority && !may_lack_voters) {
-        zn_outage_no_majority(f, c->working_n, c->voters_n);
+        if (c->working_n + c->overflowed_n >= majority && c->silent_n == 0)
+            report_no_space(f);
+        else
+            zn_outage_no_majority(f, c->working_n, c->voters_n);
     } else if (!zn_survey_has_leader(r) && would_know_leader(r)) {
         report_no_leader(f, r, c);
     } else if (c->full_n > 0 && c->working_n - c->full_n < majority) {

@@ -12,6 +12,8 @@
 /* Returns whether the log accepts writes, and otherwise reports why not. Sets *spare_n to the
  * number of further machines that may fail. */
 bool zn_outage_check_log(struct zn_findings *f, const struct zn_survey_log *r, size_t *spare_n);
+/* Returns whether the only machine of a managed cluster has lost data of this log. */
+bool zn_outage_has_lost_only_copy(const struct zn_survey_log *r);
 /* Reports a mesh without a log in which no replica reaches a majority. Returns how many more
  * machines may fail. */
 size_t zn_outage_check_mesh(struct zn_findings *f, const struct zn_survey *survey);

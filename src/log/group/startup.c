@@ -127,6 +127,14 @@ static bool wants_other_member(const struct zn_roster *roster)
     return false;
 }
 
+/* Returns whether the replica starts without the data that it finds corrupt or missing. The option
+ * `restore` states what the operator expects, so a replica with that option explains instead. */
+static bool may_lose_data(const struct zn_group *group)
+{
+    return wants_other_member(&group->roster) ||
+           (zn_actor_is_recoverable(&group->actor) && !group->options.restore);
+}
+
 void zn_startup_report_leftover_restore(struct zn_group *group)
 {
     const char *remedy = "";
@@ -212,7 +220,7 @@ static int open_directory(struct zn_group *group, const struct zn_logstores *oth
                           struct zn_fault *fault)
 {
     const struct zmqnet_raft_options *options = &group->options;
-    struct zn_claim claim = zn_actor_claim(&group->actor, wants_other_member(&group->roster));
+    struct zn_claim claim = zn_actor_claim(&group->actor, may_lose_data(group));
     int rc = zn_logstore_lock(group->store, others, &claim, fault);
     if (rc != ZMQNET_ECONFIG || !zn_actor_has_other_name(&group->actor))
         return rc;
@@ -264,7 +272,7 @@ void zn_startup_create(struct zn_group *group, const struct zn_logstore *neighbo
 {
     const struct zn_claim claim = {
         .replica = zmqnet_node_name(group->actor.node),
-        .has_other_members = true,
+        .may_lose = true,
         .storage_id = storage_id,
     };
     const struct zn_recovery_reader reader = reader_for(group);
@@ -287,11 +295,9 @@ int zn_startup_open(struct zn_group *group, const struct zn_logstores *others,
     zn_raft_command_ref(startup->origin.members);
 
     bool has_log = startup->origin.group_id != 0;
-    bool has_other_members =
-        wants_other_member(&group->roster) && !zn_actor_has_other_name(&group->actor);
+    bool may_lose = may_lose_data(group) && !zn_actor_has_other_name(&group->actor);
     const struct zn_recovery_reader reader = reader_for(group);
-    if (zn_logstore_recover(group->store, &reader, has_other_members, &startup->found, &fault) !=
-        0) {
+    if (zn_logstore_recover(group->store, &reader, may_lose, &startup->found, &fault) != 0) {
         struct zn_datafile file;
         if (!has_log && zn_datafile_parse(fault.file, ZN_IN_SUBDIRECTORY, &file))
             return zn_actor_refuse_start(&group->actor, &fault,

@@ -104,10 +104,13 @@ struct zn_contact zn_node_contact(const zmqnet_node *node, int peer);
 void zn_node_add_load(zmqnet_node *node, size_t bytes);
 
 /* Takes over the listening socket of a data directory. Must be called before the node runs, and at
- * most once for each log. */
+ * most once for each log. -1 reserves the place for a socket that could not be created yet. */
 void zn_node_add_local_socket(zmqnet_node *node, int fd);
 /* Takes over `fd` in place of the local socket `old_fd`. Only the loop may call this function. */
 void zn_node_replace_local_socket(zmqnet_node *node, int old_fd, int fd);
+
+/* Returns whether the node is a machine of a managed cluster. */
+bool zn_node_is_managed(const zmqnet_node *node);
 
 /* Returns the address of the node's module pointer. The pointer is NULL until a module is
  * installed, which must happen before the node runs. */

@@ -367,6 +367,8 @@ void zn_node_set_manager(zmqnet_node *node, const struct zn_manager *manager)
 
 const struct zn_manager *zn_node_manager(const zmqnet_node *node) { return node->manager; }
 
+bool zn_node_is_managed(const zmqnet_node *node) { return node->manager != NULL; }
+
 void zn_node_suspend(zmqnet_node *node, bool is_suspended) { node->is_suspended = is_suspended; }
 
 void zn_node_note_log(zmqnet_node *node) { node->has_logs = true; }

@@ -95,6 +95,16 @@ struct sim_document sim_documents_at(const struct sim_host *host)
     return cache[host->number].document;
 }
 
+bool sim_documents_has_durable_fence(const struct sim_host *host)
+{
+    json_t *root = sim_documents_read(host);
+    const json_t *state = json_object_get(json_object_get(root, ZN_MANAGED_MEMBER), "state");
+    const char *standing = json_string_value(json_object_get(state, "standing"));
+    bool is_fenced = strcmp(standing, "removed") == 0 || strcmp(standing, "superseded") == 0;
+    json_decref(root);
+    return is_fenced && sim_inode_has_durable_path(find_file(host));
+}
+
 /* ---- checks ---- */
 
 static void check_content(const struct sim_host *host, const struct sim_document *document)

@@ -30,6 +30,8 @@ struct sim_document {
 struct sim_document sim_documents_at(const struct sim_host *host);
 /* Returns the whole file, which must exist. Free it with json_decref(). */
 json_t *sim_documents_read(const struct sim_host *host);
+/* Returns whether the machine's file says that it is fenced, and would survive a power loss. */
+bool sim_documents_has_durable_fence(const struct sim_host *host);
 /* Checks the file `from`, which is about to be renamed to `to`. */
 void sim_documents_check_rename(int dir, const char *from, const char *to);
 /* Checks the file from which the calling process has just opened its machine. */

@@ -31,6 +31,7 @@ struct sim_site {
     bool is_joining;
     bool may_be_fenced; /* the operator has started to remove the machine, or to drop it */
     uint64_t fenced_us; /* when the machine first reported that it is fenced, or 0 */
+    bool has_stored_fence;
     /* Why the option `join` was last refused for good. The code is 0 if it was not. */
     struct zmqnet_diag refusal;
     enum zmqnet_cluster_state state; /* at the last poll */

@@ -73,6 +73,7 @@ static void begin_join(struct sim_host *host)
     struct sim_site *site = sim_site_of(host);
     site->is_joining = true;
     site->fenced_us = 0;
+    site->has_stored_fence = false;
     site->credential = sim_credential_new(host->name);
 }
 

@@ -141,6 +141,8 @@ void sim_managed_await_fence(struct sim_host *host)
     const struct sim_wait wait = sim_wait_for(host);
     while (sim_site_of(host)->fenced_us == 0)
         sim_keep_waiting(&wait, "has left its cluster, but is not fenced");
+    while (!sim_site_of(host)->has_stored_fence)
+        sim_keep_waiting(&wait, "does not store that it is fenced");
 }
 
 /* ---- machines ---- */

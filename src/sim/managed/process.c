@@ -53,6 +53,8 @@ static void note_state(struct sim_host *host, enum zmqnet_cluster_state state)
         sim_note(SIM_STORY, host->name, "is fenced");
         site->fenced_us = sim_now_us();
     }
+    if (site->fenced_us != 0 && !site->has_stored_fence)
+        site->has_stored_fence = sim_documents_has_durable_fence(host);
 }
 
 static bool is_refusal(int code)
@@ -90,7 +92,7 @@ static void poll_machine(struct sim_host *host)
 static int open_machine(struct sim_host *host, struct zmqnet_options *options,
                         struct zmqnet_diag *diag)
 {
-    const struct sim_site *site = sim_site_of(host);
+    struct sim_site *site = sim_site_of(host);
     char token[ZMQNET_TOKEN_MAX]; /* the operator may change the site's while the open waits */
     memcpy(token, site->token, sizeof token);
     const struct zmqnet_cluster_options cluster = {
@@ -109,6 +111,9 @@ static int open_machine(struct sim_host *host, struct zmqnet_options *options,
     int rc = zmqnet_cluster_open(&host->now.node, &cluster, options, diag);
     if (rc == 0)
         sim_documents_check_opened();
+    /* A machine stops serving before it stores its fence, so a crash may make it forget. */
+    if (!site->has_stored_fence)
+        site->fenced_us = 0;
     if (rc != 0 || !sim_fleet_has_log())
         return rc;
     struct zmqnet_raft_options log = sim_managed_log_options(&host->logs[0]);

@@ -67,5 +67,8 @@ void sim_managed_readdress_all(bool exchanges);
 /* ---- recoveries.c ---- */
 
 void sim_managed_recover(struct sim_host *host, enum sim_recovery how);
+/* Destroys files of the machine's logs. One of several machines must heal by itself. A machine that
+ * is alone must refuse calls until it has recovered from a backup. */
+void sim_managed_damage(struct sim_host *host, bool is_alone);
 
 #endif

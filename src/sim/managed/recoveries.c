@@ -1,17 +1,21 @@
 /* SPDX-License-Identifier: MIT */
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/units.h"
+#include "sim/deployment.h"
 #include "sim/managed/documents.h"
 #include "sim/managed/ledger.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
 #include "sim/managed/recipes.h"
 #include "sim/managed/thief.h"
+#include "sim/nemesis.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
 
 #define SIBLINGS_US (40 * ZN_SECOND) /* long enough for each sibling to probe the other */
+#define DAMAGED_US (5 * ZN_SECOND)   /* long enough for a new log to begin */
 
 struct recovery {
     struct sim_host *survivor;
@@ -198,4 +202,71 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
     SIM_EACH_REPLICA (other)
         if (is_dropped[other->number])
             bring_back(other);
+}
+
+/* ---- damage ---- */
+
+/* Destroys the directory of the logs, its manifest, the log's subdirectory, or the log's metadata.
+ * The recipes of recipes/disks.c cover the other files, which a log quarantines by itself. */
+static void destroy_files(struct sim_host *host)
+{
+    struct sim_path path = sim_one_in(2) ? sim_path_of_data(0) : sim_path_of_subdirectory(0);
+    struct sim_inode *inode = sim_disk_find(host->machine->disk, path.text);
+    struct sim_inode *directory = inode->parent;
+    const char *name = strrchr(path.text, '/') + 1;
+    if (sim_one_in(2)) {
+        directory = inode;
+        name = sim_directory_find(inode, "MANIFEST") ? "MANIFEST" : "METADATA";
+        inode = sim_directory_find(directory, name);
+    }
+    sim_note(SIM_STORY, host->name, "loses %s", name);
+    sim_deploy_forget_state(&host->logs[0]);
+    if (!inode->is_directory && sim_one_in(2)) {
+        sim_file_truncate(inode, 1);
+        sim_file_sync(inode, 0, UINT64_MAX);
+    } else {
+        sim_directory_rename(directory, name, "");
+    }
+    sim_directory_sync(directory);
+}
+
+/* The members leave last, because the removal of any machine needs two of them. */
+static void shrink_to(const struct sim_host *host)
+{
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed && other->listing.role != ZMQNET_ROLE_MEMBER)
+            sim_managed_remove(other, SIM_REMOVAL_ALIVE);
+    while (sim_fleet_count_machines() > 1)
+        sim_managed_remove(sim_fleet_any(host), SIM_REMOVAL_ALIVE);
+}
+
+void sim_managed_damage(struct sim_host *host, bool is_alone)
+{
+    if (!sim_fleet_has_log())
+        return;
+    if (host->listing.role != ZMQNET_ROLE_MEMBER)
+        host = sim_fleet_any_member(NULL);
+    struct recovery recovery = {.survivor = host};
+    if (is_alone) {
+        shrink_to(host);
+        take_backup(&recovery);
+    } else {
+        sim_managed_grow_to(3);
+    }
+    sim_service_kill(host);
+    destroy_files(host);
+    host->has_lost_files = true;
+    uint64_t damaged_us = sim_now_us();
+    sim_managed_aim_fault(host);
+    sim_service_start(host);
+    if (is_alone) {
+        sim_site_of(host)->is_probed = true;
+        sim_sleep(DAMAGED_US);
+        if (sim_site_of(host)->append.begun_us >= damaged_us)
+            SIM_FAIL(ONE_LOG, host, "has lost its log, but acknowledges an append");
+        recover(&recovery);
+        sim_fleet.log_id = sim_site_of(host)->append.log_id;
+    }
+    sim_managed_settle();
+    host->has_lost_files = false;
 }

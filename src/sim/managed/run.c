@@ -54,6 +54,7 @@ static void *recipe_main(void *unused)
         else
             sim_managed_rotate(host, step->amount == 1);
         break;
+    case SIM_DO_DAMAGE: sim_managed_damage(host, step->amount == 1); break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
         revoke_and_grant(target->is_replica ? &sim_world.hosts[SIM_REPLICAS_MAX] : target,

@@ -83,11 +83,11 @@ static void draw_faults(struct sim_plan *plan, struct zn_rand *r, uint32_t fault
 static struct sim_step draw_recipe(struct zn_rand *r, uint32_t at_ms)
 {
     struct sim_step step = {.at_ms = at_ms, .role = ZMQNET_ROLE_MEMBER};
-    step.action =
-        PICK(r, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN_RACE,
-             SIM_DO_JOIN_LATE, SIM_DO_JOIN_AND_DIE, SIM_DO_EXPEL, SIM_DO_EXPEL, SIM_DO_EXPEL,
-             SIM_DO_ROTATE, SIM_DO_ROTATE, SIM_DO_REVOKE, SIM_DO_REVOKE, SIM_DO_READDRESS,
-             SIM_DO_READDRESS, SIM_DO_RECOVER, SIM_DO_RECOVER, SIM_DO_RECOVER, SIM_DO_RECOVER);
+    step.action = PICK(r, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN_RACE,
+                       SIM_DO_JOIN_LATE, SIM_DO_JOIN_AND_DIE, SIM_DO_EXPEL, SIM_DO_EXPEL,
+                       SIM_DO_EXPEL, SIM_DO_ROTATE, SIM_DO_ROTATE, SIM_DO_REVOKE, SIM_DO_REVOKE,
+                       SIM_DO_READDRESS, SIM_DO_READDRESS, SIM_DO_RECOVER, SIM_DO_RECOVER,
+                       SIM_DO_RECOVER, SIM_DO_RECOVER, SIM_DO_DAMAGE, SIM_DO_DAMAGE);
     step.target = one_in(r, 4) ? SIM_TARGET_LEADER : below(r, MACHINES);
     step.for_ms = any_magnitude(r, 3000);
     step.amount = below(r, sim_actions[step.action].amount_max + 1);

@@ -11,11 +11,13 @@
 
 #include "base/le64.h"
 #include "base/units.h"
+#include "cluster/directory.h"
 #include "disk/driver/limits.h"
 #include "disk/files/header.h"
 #include "disk/files/quarantine.h"
 #include "disk/files/scrub.h"
 #include "disk/files/wal.h"
+#include "mesh/peers/managed.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/fs.h"
@@ -52,9 +54,16 @@ static struct written_log {
     size_t unsure_n;
 } all_logs[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 
+/* During a first join, the logs of a managed machine may run in another directory. */
 static struct sim_inode *find(struct sim_path path)
 {
-    return sim_disk_find(sim_this_machine()->disk, path.text);
+    static const char logs[] = SIM_MACHINE_DIR "/" ZN_MACHINE_LOGS;
+    struct sim_disk *disk = sim_this_machine()->disk;
+    struct sim_inode *stand_in = sim_disk_find(disk, SIM_MACHINE_DIR "/" ZN_STAND_IN_DIR);
+    if (!stand_in || strncmp(path.text, logs, strlen(logs)) != 0)
+        return sim_disk_find(disk, path.text);
+    const char *rest = path.text + strlen(logs);
+    return *rest ? sim_directory_find(stand_in, rest + 1) : stand_in;
 }
 
 static struct written_wal *wal_in(const struct sim_inode *directory)

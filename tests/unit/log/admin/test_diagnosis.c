@@ -442,6 +442,35 @@ TEST(a_disk_that_all_logs_share_is_one_problem)
     end();
 }
 
+TEST(disks_that_have_overflowed_are_not_reported_as_lost_machines)
+{
+    begin(1, 1);
+    c.logs[ALPHA][0].disk_error = ENOSPC;
+    assert_string_equal(diagnose(NULL), "no_space! disk_failed!");
+    c.logs[ALPHA][0].disk_error = EIO;
+    assert_string_equal(diagnose(NULL), "no_majority! disk_failed!");
+    assert_null(strstr(zmqnet_health_problem(c.health, 0)->remedy, "other machines"));
+
+    begin(3, 1);
+    c.logs[ALPHA][0].disk_error = c.logs[BRAVO][0].disk_error = ENOSPC;
+    assert_string_equal(diagnose(NULL), "no_space! disk_failed! disk_failed!");
+    stop_machine(CHARLIE, 1);
+    assert_memory_equal(diagnose(NULL), "no_majority!", 12);
+    end();
+}
+
+TEST(a_late_backup_is_blamed_on_the_disk_only_if_the_replica_is_ready)
+{
+    begin(1, 1);
+    c.logs[ALPHA][0].backup_overdue = true;
+    assert_string_equal(diagnose(NULL), "backup_overdue!");
+    assert_non_null(strstr(zmqnet_health_problem(c.health, 0)->remedy, "disk"));
+    lose_leader(1);
+    assert_string_equal(diagnose(NULL), "no_leader backup_overdue!");
+    assert_null(strstr(zmqnet_health_problem(c.health, 1)->remedy, "disk"));
+    end();
+}
+
 TEST(a_full_report_keeps_the_most_important_problems)
 {
     begin(5, LOGS);

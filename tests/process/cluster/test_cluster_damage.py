@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: MIT
+"""A machine starts although its data is damaged, and either heals or asks for a backup."""
+
+import shutil
+
+import pytest
+
+from support.cluster import Counters
+from support.wait import wait_until
+
+pytestmark = pytest.mark.limit(120)
+
+
+def overwrite(pattern):
+    def damage(log):
+        paths = [path for path in log.glob(pattern) if path.is_file() and path.name != "lock"]
+        assert paths
+        for path in paths:
+            path.write_bytes(b"x" * path.stat().st_size)
+
+    return damage
+
+
+def delete(pattern):
+    def damage(log):
+        paths = list(log.glob(pattern))
+        assert paths
+        for path in paths:
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+    return damage
+
+
+DAMAGE = {
+    "corrupt segments": overwrite("wal-*"),
+    "corrupt snapshot": overwrite("raft-*/snapshot-*"),
+    "corrupt metadata": overwrite("raft-*/METADATA"),
+    "corrupt manifest": overwrite("MANIFEST"),
+    "all files corrupt": overwrite("**/*"),
+    "no segments": delete("wal-*"),
+    "no snapshot": delete("raft-*/snapshot-*"),
+    "no metadata": delete("raft-*/METADATA"),
+    "no subdirectory": delete("raft-*"),
+    "no manifest": delete("MANIFEST"),
+    "no files": delete("*"),
+    "no directory": shutil.rmtree,
+}
+any_damage = pytest.mark.parametrize("damage", DAMAGE.values(), ids=DAMAGE)
+
+
+def has_lost_data(cluster):
+    cluster.reports("data_lost", "alpha", "recover BACKUP", True, cluster.health_at("alpha"))
+    problems = cluster.health()["problems"]
+    assert [problem["code"] for problem in problems if problem["needs_person"]] == ["data_lost"]
+    assert cluster.at("alpha", "send", "--ordered", "-t", "300ms", "next").code != 0
+
+
+def create_with_backup(cluster):
+    """The backup has the count 1, and the machine has a snapshot and the count 2."""
+    cluster.create("alpha")
+    assert cluster.count() == 1
+    assert cluster.at("alpha", "backup", "one.backup").code == 0
+    cluster.operate("recover", "one.backup")
+    assert cluster.count() == 2
+    wait_until(lambda: not cluster.state("alpha")["state"]["restores"], 30, "the recovery ends")
+
+
+@any_damage
+def test_a_sole_machine_reports_the_loss_and_recovers_from_a_backup(damage):
+    with Counters(1) as cluster:
+        create_with_backup(cluster)
+        cluster.kill("alpha")
+        damage(cluster.dir / "alpha/log")
+        for _ in range(2):  # a restart must not hide the loss
+            cluster.begin("alpha")
+            has_lost_data(cluster)
+            cluster.kill("alpha")
+        cluster.begin("alpha")
+        cluster.operate("recover", "one.backup")
+        assert cluster.count() == 2
+        cluster.kill("alpha")
+        cluster.begin("alpha")
+        assert cluster.count() == 3
+
+
+def test_without_a_backup_a_sole_machine_continues_with_what_is_intact():
+    with Counters(1) as cluster:
+        create_with_backup(cluster)
+        cluster.kill("alpha")
+        DAMAGE["corrupt segments"](cluster.dir / "alpha/log")
+        cluster.begin("alpha")
+        has_lost_data(cluster)
+        assert cluster.operate("recover", "--json").json["may_have_lost_writes"]
+        assert cluster.count() == 2
+
+
+def test_a_directory_that_was_only_missing_is_used_when_it_is_back():
+    with Counters(1) as cluster:
+        log, away = cluster.dir / "alpha/log", cluster.dir / "away"
+        cluster.create("alpha")
+        assert cluster.count() == 1
+        cluster.kill("alpha")
+        log.rename(away)
+        cluster.begin("alpha")
+        has_lost_data(cluster)
+        assert "pass a backup" in cluster.fails("recover").lower()
+        cluster.kill("alpha")
+        shutil.rmtree(log)
+        away.rename(log)
+        cluster.begin("alpha")
+        assert cluster.count() == 2
+        assert not cluster.state("alpha")["state"]["has_lost_logs"]
+
+
+@pytest.mark.parametrize("name", ["corrupt metadata", "all files corrupt", "no directory"])
+def test_one_of_three_machines_heals_by_itself(name):
+    with Counters() as cluster:
+        cluster.form()
+        assert cluster.count() == 1
+        cluster.kill("bravo")
+        DAMAGE[name](cluster.dir / "bravo/log")
+        cluster.begin("bravo")
+        cluster.wait_members(*cluster.names)
+        cluster.kill("alpha")
+        assert cluster.count("bravo") == 2
+        assert bool(list(cluster.dir.glob("bravo/**/aside-*"))) == (name != "no directory")
+
+
+def test_machines_that_have_all_lost_their_logs_do_not_begin_again():
+    with Counters(2) as cluster:
+        cluster.form(2)
+        assert cluster.count() == 1
+        assert cluster.at("alpha", "backup", "one.backup").code == 0
+        for name in cluster.names:
+            cluster.kill(name)
+            shutil.rmtree(cluster.dir / name / "log")
+        for name in cluster.names:
+            cluster.begin(name)
+        cluster.reports(
+            "machine_blocked", "alpha", "from a backup", True, cluster.health_at("alpha")
+        )
+        cluster.operate("recover", "one.backup")
+        assert cluster.count() == 2
