@@ -582,6 +582,24 @@ def test_the_operator_lists_only_the_backups_of_the_service(machines, mesh):
     ]
 
 
+def test_a_backup_of_a_restored_log_is_listed_with_a_recent_time(machines, mesh):
+    """Such a log has no time until its first write."""
+    alpha = machines.open("alpha", environment={"ZMQNET_BACKUPS": str(mesh.dir / "backups")})
+    assert add(alpha, "tea") == 1 and alpha.ask("backup", path="first.backup")
+    alpha.cluster("recover", backup="first.backup", timeout=120)
+    wait_until((mesh.dir / "backups").is_dir, 60, "the directory of the backups")
+    assert alpha.ask("backup", path="backups/restored.backup")
+    times = {os.path.basename(one["path"]): one["time"] for one in alpha.operator("backups")}
+    assert times["restored.backup"] > "2020"
+
+
+def test_backups_that_cannot_be_listed_are_an_error(machines, mesh):
+    alpha = machines.open("alpha")
+    assert alpha.operator("backups") == []
+    (mesh.dir / "alpha/upgrades").touch()
+    assert "Not a directory" in fails("ESYSTEM", alpha.operator, "backups").text
+
+
 # ---- a peers file ----
 
 
