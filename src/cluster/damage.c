@@ -10,6 +10,7 @@
 #include "base/errors.h"
 #include "cluster/internal.h"
 #include "disk/files/logdir.h"
+#include "log/actor/actor.h"
 #include "os/entropy.h"
 
 /* `dir` is the machine's directory, or the directory of its logs. */
@@ -23,60 +24,79 @@ static int set_aside(struct zn_cluster *cluster, int dir, const char *name, cons
             diag, ZMQNET_ESYSTEM, cluster->dir,
             ": %s is damaged, and cannot be set aside: %s. Repair the disk", name, strerror(error));
     zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.damaged",
-                   "%s is missing or corrupt, so %s was renamed to " ZN_ASIDE_FORMAT
+                   "%s is missing or corrupt, so %s was moved to " ZN_ASIDE_FORMAT
                    ". Check the disk",
                    why, name, (unsigned)id);
     return 0;
 }
 
-static bool lacks_manifest(const struct zn_datadir *dir, const struct zn_listing *listing)
+/* The loss is stored before a log creates the next manifest, which would hide the loss. */
+static int lose_all_logs(struct zn_cluster *cluster, bool has_files, struct zmqnet_diag *diag)
+{
+    struct zn_machine_state *state = &cluster->state;
+    if (has_files && set_aside(cluster, cluster->dir_fd, ZN_MACHINE_LOGS, ZN_MANIFEST_NAME, diag))
+        return diag->code;
+    while (state->known_logs.n > 0)
+        zn_log_names_add(&state->lost_logs, state->known_logs.at[--state->known_logs.n]);
+    return zn_cluster_commit(cluster, diag);
+}
+
+/* For a log that the manifest lists. */
+static int check_log(struct zn_cluster *cluster, struct zn_datadir *dir, const char *name,
+                     struct zmqnet_diag *diag)
+{
+    struct zn_log_names *lost = &cluster->state.lost_logs;
+    size_t lost_n = lost->n;
+    struct zn_logdir log;
+    struct zn_fault fault;
+    int rc = zn_logdir_read(&log, dir, name, &fault);
+    if (rc == ZMQNET_EPROTO || (rc == 0 && log.metadata.storage_id == 0))
+        zn_log_names_add(lost, name);
+    else if (rc == 0 && log.metadata.origin.group_id != 0) /* it has joined the other machines */
+        zn_log_names_erase(lost, name);
+    cluster->is_stored &= lost->n == lost_n;
+    zn_logdir_close(&log);
+    if (rc != ZMQNET_EPROTO)
+        return 0;
+    return set_aside(cluster, dir->fd, zn_datafile_subdirectory(name).name, "the metadata of a log",
+                     diag);
+}
+
+static int check_logs(struct zn_cluster *cluster, struct zn_datadir *dir,
+                      const struct zn_manifest_entries *entries, struct zmqnet_diag *diag)
+{
+    struct zn_machine_state *state = &cluster->state;
+    struct zn_log_names removed = state->known_logs;
+    for (size_t i = 0; i < entries->n; i++) {
+        zn_log_names_erase(&removed, entries->at[i].log);
+        if (check_log(cluster, dir, entries->at[i].log, diag) != 0)
+            return diag->code;
+    }
+    /* Only `zmqnet remove` takes a log out of the manifest. Such a log may begin again. */
+    for (size_t i = 0; i < removed.n; i++) {
+        zn_log_names_erase(&state->known_logs, removed.at[i]);
+        zn_log_names_erase(&state->lost_logs, removed.at[i]);
+        cluster->is_stored = false;
+    }
+    return 0;
+}
+
+static int check_directory(struct zn_cluster *cluster, struct zn_datadir *dir,
+                           const struct zn_listing *listing, struct zmqnet_diag *diag)
 {
     struct zn_manifest_entries entries = {0};
     struct zn_manifest manifest;
     struct zn_mirror mirror;
     struct zn_fault fault;
-    bool lacks = !zn_listing_find(listing, ZN_DATAFILE_MANIFEST) ||
-                 zn_manifest_read(dir->fd, &mirror, &manifest, &entries, &fault) == ZMQNET_EPROTO;
+    int verdict = ZMQNET_EPROTO, rc = 0;
+    if (zn_listing_find(listing, ZN_DATAFILE_MANIFEST))
+        verdict = zn_manifest_read(dir->fd, &mirror, &manifest, &entries, &fault);
+    if (verdict == ZMQNET_EPROTO)
+        rc = lose_all_logs(cluster, listing->n > 0, diag);
+    else if (verdict == 0)
+        rc = check_logs(cluster, dir, &entries, diag);
     zn_manifest_entries_free(&entries);
-    return lacks;
-}
-
-/* The loss is stored before a log creates the next manifest, which would hide the loss. */
-static int lose_all_logs(struct zn_cluster *cluster, bool has_files, struct zmqnet_diag *diag)
-{
-    if (has_files && set_aside(cluster, cluster->dir_fd, ZN_MACHINE_LOGS, ZN_MANIFEST_NAME, diag))
-        return diag->code;
-    cluster->state.logs = ZN_LOGS_LOST;
-    return zn_cluster_commit(cluster, diag);
-}
-
-static int check_log(struct zn_cluster *cluster, struct zn_datadir *dir,
-                     const struct zn_datafile *subdirectory, struct zmqnet_diag *diag)
-{
-    struct zn_logdir log;
-    struct zn_fault fault;
-    int rc = zn_logdir_read(&log, dir, zn_datafile_log(subdirectory), &fault);
-    bool has_begun = rc == 0 && log.metadata.origin.group_id != 0;
-    zn_logdir_close(&log);
-    /* A subdirectory alone does not end the loss, because each attempt to open a log leaves one. */
-    if (has_begun && cluster->state.logs == ZN_LOGS_LOST) {
-        cluster->state.logs = ZN_LOGS_OPENED;
-        cluster->is_stored = false;
-    }
-    /* The manifest still lists the log, so the log counts as lost, and does not begin again. */
-    return rc == ZMQNET_EPROTO
-               ? set_aside(cluster, dir->fd, subdirectory->name, "the metadata of a log", diag)
-               : 0;
-}
-
-static int check_logs(struct zn_cluster *cluster, struct zn_datadir *dir,
-                      const struct zn_listing *listing, struct zmqnet_diag *diag)
-{
-    for (const struct zn_datafile *file = listing->files; file < listing->files + listing->n;
-         file++)
-        if (file->kind == ZN_DATAFILE_SUBDIRECTORY && check_log(cluster, dir, file, diag) != 0)
-            return diag->code;
-    return 0;
+    return rc;
 }
 
 int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag)
@@ -85,16 +105,27 @@ int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag)
     struct zn_listing listing = {0};
     struct zn_fault fault;
     int rc = 0;
-    if (cluster->state.logs == ZN_LOGS_NEW)
+    if (cluster->state.known_logs.n == 0)
         return 0;
-    /* If the directory cannot be read, opening a log explains that. */
-    bool is_readable = zn_datadir_open(&dir, cluster->log_dir.text, &fault) == 0 &&
-                       zn_listing_read(&listing, dir.fd, ZN_IN_DATADIR, &fault) == 0;
-    if (is_readable && lacks_manifest(&dir, &listing))
-        rc = lose_all_logs(cluster, listing.n > 0, diag);
-    else if (is_readable)
-        rc = check_logs(cluster, &dir, &listing, diag);
+    if (zn_datadir_open(&dir, cluster->log_dir.text, &fault) == 0 &&
+        zn_listing_read(&listing, dir.fd, ZN_IN_DATADIR, &fault) == 0)
+        rc = check_directory(cluster, &dir, &listing, diag);
+    else
+        rc = zn_error_set_for_path(diag, fault.code, cluster->log_dir.text, ": %s", fault.what);
     zn_listing_free(&listing);
     zn_datadir_close(&dir);
     return rc;
+}
+
+void zn_damage_note_logs(struct zn_cluster *cluster)
+{
+    struct zn_log_names *known = &cluster->state.known_logs;
+    const struct zn_logs *logs = zn_logs_of(cluster->node);
+    zmqnet_raft *open[ZN_RAFT_LOGS_MAX];
+    struct zmqnet_diag unread;
+    size_t known_n = known->n;
+    for (size_t i = logs ? zn_logs_list(logs, open) : 0; i-- > 0;)
+        zn_log_names_add(known, open[i]->actor->options->name);
+    if (known->n != known_n)
+        (void)zn_cluster_commit(cluster, &unread);
 }

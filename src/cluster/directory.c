@@ -67,12 +67,44 @@ int zn_machine_delete_tree(int dir, const char *name)
     return zn_fs_fsync(dir) == 0 ? delete_entry(dir, DELETED_DIR) : errno;
 }
 
+static int move_files(int dir, const char *aside)
+{
+    struct zn_listing listing;
+    struct zn_fault fault;
+    if (zn_fs_mkdir(dir, aside) != 0 && errno != EEXIST)
+        return errno;
+    if (zn_listing_read(&listing, dir, ZN_IN_DATADIR, &fault) != 0)
+        return fault.error;
+    int fd = zn_fs_open(dir, aside, O_RDONLY | O_DIRECTORY);
+    int error = fd < 0 ? errno : 0;
+    for (size_t i = 0; error == 0 && i < listing.n; i++) {
+        const char *name = listing.files[i].name;
+        error = zn_fs_rename(dir, name, zn_path_in(aside, name).text) == 0 ? 0 : errno;
+    }
+    if (error == 0 && (zn_fs_fsync(fd) != 0 || zn_fs_fsync(dir) != 0))
+        error = errno;
+    zn_fs_close(&fd);
+    zn_listing_free(&listing);
+    return error;
+}
+
+static int set_aside_in_place(int dir, const char *name, const char *aside)
+{
+    int fd = zn_fs_open(dir, name, O_RDONLY | O_DIRECTORY);
+    int error = fd < 0 ? errno : move_files(fd, aside);
+    zn_fs_close(&fd);
+    return error;
+}
+
 int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id)
 {
     char aside[32];
+    struct stat attributes;
     snprintf(aside, sizeof aside, ZN_ASIDE_FORMAT, (unsigned)aside_id);
+    if (zn_fs_lstat(dir, name, &attributes) == 0 && S_ISLNK(attributes.st_mode))
+        return set_aside_in_place(dir, name, aside);
     if (zn_fs_rename(dir, name, aside) != 0 && errno != ENOENT)
-        return errno;
+        return errno == EBUSY ? set_aside_in_place(dir, name, aside) : errno;
     return zn_fs_fsync(dir) == 0 ? 0 : errno;
 }
 
@@ -225,6 +257,20 @@ bool zn_machine_has_only_own_files(const char *log_dir)
     struct zmqnet_diag unread;
     bool has_foreign = false;
     return list_entries(log_dir, note_if_foreign, &has_foreign, &unread) == 0 && !has_foreign;
+}
+
+bool zn_log_names_has(const struct zn_log_names *names, const char *name)
+{
+    for (size_t i = 0; i < names->n; i++)
+        if (strcmp(names->at[i], name) == 0)
+            return true;
+    return false;
+}
+
+void zn_log_names_add(struct zn_log_names *names, const char *name)
+{
+    if (names->n < ZN_RAFT_LOGS_MAX && !zn_log_names_has(names, name))
+        snprintf(names->at[names->n++], sizeof *names->at, "%s", name);
 }
 
 void zn_log_names_erase(struct zn_log_names *names, const char *name)

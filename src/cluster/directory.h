@@ -37,6 +37,8 @@ struct zn_path zn_recovery_path(const char *dir, const char *log);
 /* Both functions can be repeated after a crash, make their result durable, and return 0 or an
  * errno. */
 int zn_machine_delete_tree(int dir, const char *name);
+/* Renames the directory `name`. A mount point or a symbolic link keeps its place, and its files move
+ * to a subdirectory instead. */
 int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id);
 
 /* What the directory of the program's logs contains. */
@@ -63,6 +65,9 @@ int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names
                             struct zmqnet_diag *diag);
 /* Returns false if the directory has a file that no log has created, or cannot be listed. */
 bool zn_machine_has_only_own_files(const char *log_dir);
+bool zn_log_names_has(const struct zn_log_names *names, const char *name);
+/* Does nothing if the name is present, or the list is full. */
+void zn_log_names_add(struct zn_log_names *names, const char *name);
 /* Does nothing if the name is missing. Changes the order. */
 void zn_log_names_erase(struct zn_log_names *names, const char *name);
 

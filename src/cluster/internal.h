@@ -179,9 +179,12 @@ enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *di
 
 /* ---- damage.c ---- */
 
-/* Sets aside the files that would keep a log from starting, and updates state.logs. Call it before
+/* Sets aside the files that would keep a log from starting, and notes the lost logs. Call it before
  * any log is opened. Returns 0, or the code of `diag`. */
 int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+/* Stores the names of the open logs, so that a later start notices their loss. Call it before the
+ * node runs. If the write fails, the thread repeats it. */
+void zn_damage_note_logs(struct zn_cluster *cluster);
 
 /* ---- system_log.c ---- */
 

@@ -186,7 +186,9 @@ static int suspend_if_empty(const struct joining *j)
                               "this machine is too busy to tell whether it has data. Stop its "
                               "callers, or set the option `set_aside`");
         }
-        if (zn_clock_us() >= j->until_us || !zn_cluster_pause(j->cluster, ZN_REPEAT_US))
+        /* The caller must get the explanation before its timeout. */
+        bool has_time = zn_clock_us() + 2 * ZN_COMMIT_US < j->until_us;
+        if (!has_time || !zn_cluster_pause(j->cluster, ZN_REPEAT_US))
             return rc;
     }
 }
@@ -366,7 +368,7 @@ static void enter(const struct joining *j, const struct zn_document *document)
     if (state->standing != ZN_UNJOINED || cluster->has_stand_in_logs ||
         strcmp(state->name, j->name) != 0) {
         state->aside_id = zn_rand_incarnation();
-        state->logs = ZN_LOGS_NEW;
+        state->known_logs.n = state->lost_logs.n = 0;
     }
     state->standing = ZN_JOINED;
     state->document = *document;

@@ -38,20 +38,19 @@ static bool has_used_a_token(const struct zn_machine_state *state)
 }
 
 /* The option `restore` was meant for the data that a join or a recovery has since set aside. A
- * restored log would compete with the cluster's log. A machine without a role begins no log. */
+ * restored log would compete with the cluster's log. A machine without a role begins no log. After
+ * a loss, a forgotten option would silently bring back old data. */
 static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
 {
     struct zn_machine_state *state = &cluster->state;
-    if (state->standing == ZN_UNJOINED || zn_state_self(state)->phase == ZN_MACHINE_JOINING)
+    if (state->standing == ZN_UNJOINED || zn_state_self(state)->phase == ZN_MACHINE_JOINING ||
+        zn_log_names_has(&state->lost_logs, log))
         return true;
     bool was_replaced = has_used_a_token(state) || state->document.lineage.epochs_n > 1;
     size_t self = (size_t)zn_document_find(&state->document, state->name);
     if (was_replaced && zn_document_role(&state->document, self) == ZMQNET_ROLE_NONE)
         return true;
-    for (size_t i = 0; was_replaced && i < cluster->stored_logs.n; i++)
-        if (strcmp(cluster->stored_logs.at[i], log) == 0)
-            return true;
-    return false;
+    return was_replaced && zn_log_names_has(&cluster->stored_logs, log);
 }
 
 static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zmqnet_diag *diag)
@@ -73,13 +72,13 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     if (zn_node_runs(cluster->node))
         return 0;
     if (options->restore && has_outlived_restore(cluster, name)) {
-        zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.restore_ignored",
-                       "the option `restore` is ignored, because this machine has joined a cluster "
-                       "or has recovered. To return to a backup, run: zmqnet cluster recover");
+        zn_cluster_log(
+            cluster, ZMQNET_LEVEL_WARN, "cluster.restore_ignored",
+            "the option `restore` is ignored, because this machine has joined a cluster, "
+            "has recovered, or has lost data. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
     }
-    if (cluster->state.logs == ZN_LOGS_LOST && !options->restore)
-        options->replace = true;
+    options->replace |= zn_log_names_has(&cluster->state.lost_logs, name);
     if (!cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
@@ -92,22 +91,11 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
     return 0;
 }
 
-/* If the write fails, the thread repeats it. */
-static void note_first_manifest(struct zn_cluster *cluster)
-{
-    struct zmqnet_diag unread;
-    if (cluster->state.logs != ZN_LOGS_NEW ||
-        zn_fs_access(zn_path_in(cluster->log_dir.text, ZN_MANIFEST_NAME).text) != 0)
-        return;
-    cluster->state.logs = ZN_LOGS_OPENED;
-    (void)zn_cluster_commit(cluster, &unread);
-}
-
 static int prepare_start(void *arg)
 {
     struct zn_cluster *cluster = arg;
     struct zmqnet_diag diag = {0};
-    note_first_manifest(cluster);
+    zn_damage_note_logs(cluster);
     /* The operations need a local socket, and only a log has one. */
     if (cluster->system_log || zn_logs_of(cluster->node))
         return 0;
@@ -317,7 +305,7 @@ static int begin_state(struct opening *o)
     bool joins = cluster->first_join.token != NULL;
     enum zn_logs_found found;
     o->has_file = false;
-    state->logs = ZN_LOGS_NEW;
+    state->known_logs.n = state->lost_logs.n = 0;
     if (zn_fs_access(zn_path_in(cluster->dir, ZN_MANIFEST_NAME).text) == 0)
         return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
                                      " is the data directory of a replica of a peers file. Nothing "

@@ -366,8 +366,14 @@ static int use_all_survivors(struct recovering *r)
                                 "no running machine has the data of %s. Nothing was changed. Pass "
                                 "a backup",
                                 title_of(r->logs[i]));
-        say(r, "No running machine has ever had data of %s, so it starts empty.",
-            title_of(r->logs[i]));
+        if (zn_log_names_has(&r->cluster->state.lost_logs, name_of(r->logs[i])))
+            say(r,
+                "The data of %s is lost, so it starts empty. If you have a backup of it, "
+                "recover again with that backup.",
+                title_of(r->logs[i]));
+        else
+            say(r, "No running machine has ever had data of %s, so it starts empty.",
+                title_of(r->logs[i]));
         r->report.may_have_lost_writes = true;
     }
     return 0;
@@ -444,7 +450,9 @@ static int begin_epoch(struct recovering *r)
                     zn_rand_incarnation());
     memset(&cluster->view, 0, sizeof cluster->view);
     state->aside_id = zn_rand_incarnation();
-    state->logs = ZN_LOGS_NEW;
+    state->known_logs.n = 0;
+    for (size_t i = 0; i < r->logs_n; i++)
+        zn_log_names_erase(&state->lost_logs, name_of(r->logs[i]));
     state->restores = true;
     say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
         (unsigned)state->aside_id);

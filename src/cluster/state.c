@@ -87,6 +87,14 @@ static json_t *dropped_to_json(const struct zn_machine_state *state)
     return list;
 }
 
+static json_t *names_to_json(const struct zn_log_names *names)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < names->n; i++)
+        zn_json_append(&list, json_string(names->at[i]));
+    return list;
+}
+
 static json_t *state_to_json(const struct zn_machine_state *state)
 {
     json_t *object = json_object(), *former = json_array();
@@ -105,8 +113,8 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     zn_json_put(&object, "used_invitation", zn_json_key(state->used_invitation));
     zn_json_put(&object, "aside_id", zn_json_id(state->aside_id));
     zn_json_put(&object, "resets_system_log", json_boolean(state->resets_system_log));
-    zn_json_put(&object, "has_opened_logs", json_boolean(state->logs != ZN_LOGS_NEW));
-    zn_json_put(&object, "has_lost_logs", json_boolean(state->logs == ZN_LOGS_LOST));
+    zn_json_put(&object, "known_logs", names_to_json(&state->known_logs));
+    zn_json_put(&object, "lost_logs", names_to_json(&state->lost_logs));
     zn_json_put(&object, "restores", json_boolean(state->restores));
     zn_json_put(&object, "dropped", dropped_to_json(state));
     if (state->standing == ZN_UNJOINED)
@@ -172,6 +180,17 @@ static bool read_lists(const json_t *object, struct zn_machine_state *state)
     return true;
 }
 
+static bool read_names(const json_t *list, struct zn_log_names *names)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *name = json_string_value(json_array_get(list, i));
+        if (!name || !zn_name_is_valid(name))
+            return false;
+        zn_log_names_add(names, name);
+    }
+    return true;
+}
+
 static bool read_membership(const json_t *object, struct zn_machine_state *state)
 {
     const char *standing = json_string_value(json_object_get(object, "standing"));
@@ -194,8 +213,6 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
     zn_key_derive(state->keys->public_key, state->keys->secret_key);
     state->resets_system_log = zn_json_is_set(object, "resets_system_log");
     state->restores = zn_json_is_set(object, "restores");
-    if (zn_json_is_set(object, "has_opened_logs"))
-        state->logs = zn_json_is_set(object, "has_lost_logs") ? ZN_LOGS_LOST : ZN_LOGS_OPENED;
     bool is_valid =
         zn_json_get_name(managed, "machine", state->name) && state->name[0] &&
         zn_json_get_name(object, "given_name", state->given_name) &&
@@ -205,6 +222,8 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
         zn_json_read_key(json_object_get(object, "join_invitation"), state->join_invitation) &&
         zn_json_read_key(json_object_get(object, "used_invitation"), state->used_invitation) &&
         zn_json_read_id(json_object_get(object, "aside_id"), &state->aside_id) &&
+        read_names(json_object_get(object, "known_logs"), &state->known_logs) &&
+        read_names(json_object_get(object, "lost_logs"), &state->lost_logs) &&
         read_lists(object, state) && read_membership(object, state);
     int rc = is_valid ? 0 : ZMQNET_ECONFIG;
     if (rc == 0)

@@ -8,6 +8,7 @@
 #define ZN_CLUSTER_STATE_H
 
 #include "cluster/core/document.h"
+#include "cluster/directory.h"
 #include "mesh/curve/pair.h"
 
 #define ZN_MACHINE_FILE_COPY "cluster.copy.json"
@@ -17,14 +18,6 @@ enum zn_standing_in_cluster {
     ZN_JOINED,
     ZN_REMOVED, /* this and the next are fenced */
     ZN_SUPERSEDED,
-};
-
-/* What the machine knows about the directory of its logs. Without this knowledge, a machine that
- * has lost that directory would begin empty logs, and would look healthy. */
-enum zn_logs_history {
-    ZN_LOGS_NEW,    /* the directory need not exist yet */
-    ZN_LOGS_OPENED, /* the directory has had a manifest */
-    ZN_LOGS_LOST,   /* that manifest was lost, and no log has begun in the directory since */
 };
 
 struct zn_machine_state {
@@ -48,8 +41,12 @@ struct zn_machine_state {
      * this id, and deletes the system log. 0: nothing is to be set aside. */
     uint64_t aside_id;
     bool resets_system_log;
-    enum zn_logs_history logs;
     bool restores; /* the logs start from the backups in ZN_RECOVERY_DIR */
+
+    /* Without these lists, a machine that has lost the directory of its logs would begin empty
+     * logs, and would look healthy. damage.c maintains them. */
+    struct zn_log_names known_logs; /* the logs that the directory had at the last start */
+    struct zn_log_names lost_logs;  /* they may join a log of other machines, but never begin */
 
     /* The machines that the last recovery has dropped. */
     size_t dropped_n;

@@ -262,6 +262,28 @@ with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
     passes(mesh, program)
 
 
+def test_the_recovery_of_one_service_does_not_hide_the_loss_of_another(mesh):
+    program = """
+import shutil
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (1, 1)
+    shop.client.backup("shop.backup", log="Shop")
+    shop.client.backup("rota.backup", log="Rota")
+shutil.rmtree("alpha/log")
+with zmqnet.open(Shop, wait=False, **place("alpha")) as shop:
+    shop.cluster.recover("shop.backup")
+    assert shop.call(Shop.sell) == 2
+for _ in range(2):
+    with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
+        until(lambda: "data_lost" in [problem.code for problem in rota.health().problems])
+with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
+    assert "data of Rota is lost" in shop.cluster.recover("shop.backup").text
+    shop.cluster.recover("rota.backup")
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (2, 2)
+"""
+    passes(mesh, program)
+
+
 def test_a_backup_of_one_service_says_that_later_writes_of_the_others_are_lost(mesh):
     program = """
 shop, rota = zmqnet.open_all(Shop, Rota, **place("alpha"))

@@ -476,6 +476,22 @@ def test_a_sole_machine_with_corrupt_data_recovers_from_a_backup(machines, mesh,
     assert add(alpha, "gin") == 2
 
 
+@pytest.mark.parametrize("lost", ["log", "log/raft-Shop", "log/wal-1"])
+def test_a_forgotten_restore_does_not_hide_a_loss(machines, mesh, lost):
+    [alpha] = machines.cluster_of(1)
+    assert alpha.ask("backup", path="old.backup")
+    forgotten = {"ZMQNET_RESTORE": str(mesh.dir / "old.backup")}
+    bravo = machines.open("bravo", environment=forgotten)
+    assert add(bravo, "rum") == 2
+    bravo.proc.kill()
+    (mesh.dir / "bravo" / lost).rename(mesh.dir / "lost")
+
+    bravo = machines.open("bravo", environment=forgotten, wait=False)
+    wait_until(lambda: codes(bravo)[:1] == ["data_lost"], 60, "the machine reports the loss")
+    error = fails("ESTATE", bravo.cluster, "join", machines.invite(alpha), timeout=10)
+    assert "aside" in error.text.lower()
+
+
 # ---- a release that does not fit the data ----
 
 SHOP_2 = SHOP | {"version": 2}

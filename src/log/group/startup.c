@@ -127,12 +127,10 @@ static bool wants_other_member(const struct zn_roster *roster)
     return false;
 }
 
-/* Returns whether the replica starts without the data that it finds corrupt or missing. The option
- * `restore` states what the operator expects, so a replica with that option explains instead. */
+/* Returns whether the replica starts without the data that it finds corrupt or missing. */
 static bool may_lose_data(const struct zn_group *group)
 {
-    return wants_other_member(&group->roster) ||
-           (zn_actor_is_recoverable(&group->actor) && !group->options.restore);
+    return wants_other_member(&group->roster) || zn_actor_is_recoverable(&group->actor);
 }
 
 void zn_startup_report_leftover_restore(struct zn_group *group)

@@ -2,6 +2,7 @@
 """A machine starts although its data is damaged, and either heals or asks for a backup."""
 
 import shutil
+import subprocess
 
 import pytest
 
@@ -109,7 +110,34 @@ def test_a_directory_that_was_only_missing_is_used_when_it_is_back():
         away.rename(log)
         cluster.begin("alpha")
         assert cluster.count() == 2
-        assert not cluster.state("alpha")["state"]["has_lost_logs"]
+        assert not cluster.state("alpha")["state"]["lost_logs"]
+
+
+@pytest.mark.parametrize(
+    "layout", ["link", pytest.param("mount", marks=pytest.mark.needs("mounts"))]
+)
+def test_logs_on_another_disk_are_set_aside_on_that_disk(layout):
+    with Counters(1) as cluster:
+        log, disk = cluster.dir / "alpha/log", cluster.dir / "disk"
+        log.parent.mkdir(0o700)
+        disk.mkdir(0o700)
+        if layout == "link":
+            log.symlink_to(disk)
+        else:
+            log.mkdir()
+            subprocess.run(["mount", "--bind", disk, log], check=True)
+        try:
+            create_with_backup(cluster)
+            cluster.kill("alpha")
+            DAMAGE["corrupt manifest"](log)
+            cluster.begin("alpha")
+            has_lost_data(cluster)
+            cluster.operate("recover", "one.backup")
+            assert cluster.count() == 2
+            assert (disk / "MANIFEST").exists() and len(list(disk.glob("aside-*/MANIFEST"))) == 3
+        finally:
+            if layout == "mount":
+                subprocess.run(["umount", "--lazy", log], check=True)
 
 
 @pytest.mark.parametrize("name", ["corrupt metadata", "all files corrupt", "no directory"])
