@@ -212,6 +212,9 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
             check_unchanged(host, own_log_id);
             sets_aside = true;
         } else {
+            /* A restart could still join with the token, if a clock is corrected meanwhile. */
+            if (!is_running)
+                sim_service_stop(host);
             take_refusal(host, &invitation, &refusal);
             invitation = invite(role);
         }
