@@ -9,6 +9,7 @@
  */
 #include "base/errors.h"
 #include "cluster/internal.h"
+#include "disk/driver/logstore.h"
 #include "disk/files/logdir.h"
 #include "log/actor/actor.h"
 #include "os/entropy.h"
@@ -30,14 +31,20 @@ static int set_aside(struct zn_cluster *cluster, int dir, const char *name, cons
     return 0;
 }
 
+static void lose_known_logs(struct zn_cluster *cluster)
+{
+    struct zn_machine_state *state = &cluster->state;
+    while (state->known_logs.n > 0)
+        zn_log_names_add(&state->lost_logs, state->known_logs.at[--state->known_logs.n]);
+    cluster->is_stored = false;
+}
+
 /* The loss is stored before a log creates the next manifest, which would hide the loss. */
 static int lose_all_logs(struct zn_cluster *cluster, bool has_files, struct zmqnet_diag *diag)
 {
-    struct zn_machine_state *state = &cluster->state;
     if (has_files && set_aside(cluster, cluster->dir_fd, ZN_MACHINE_LOGS, ZN_MANIFEST_NAME, diag))
         return diag->code;
-    while (state->known_logs.n > 0)
-        zn_log_names_add(&state->lost_logs, state->known_logs.at[--state->known_logs.n]);
+    lose_known_logs(cluster);
     return zn_cluster_commit(cluster, diag);
 }
 
@@ -52,7 +59,7 @@ static int check_log(struct zn_cluster *cluster, struct zn_datadir *dir, const c
     int rc = zn_logdir_read(&log, dir, name, &fault);
     if (rc == ZMQNET_EPROTO || (rc == 0 && log.metadata.storage_id == 0))
         zn_log_names_add(lost, name);
-    else if (rc == 0 && log.metadata.origin.group_id != 0) /* it has joined the other machines */
+    else if (rc == 0 && log.metadata.origin.group_id != 0) /* the data is back */
         zn_log_names_erase(lost, name);
     cluster->is_stored &= lost->n == lost_n;
     zn_logdir_close(&log);
@@ -91,6 +98,9 @@ static int check_directory(struct zn_cluster *cluster, struct zn_datadir *dir,
     int verdict = ZMQNET_EPROTO, rc = 0;
     if (zn_listing_find(listing, ZN_DATAFILE_MANIFEST))
         verdict = zn_manifest_read(dir->fd, &mirror, &manifest, &entries, &fault);
+    /* For example, an earlier start has left empty logs under a mount point. */
+    if (verdict == 0 && manifest.wal_id != cluster->state.wal_id)
+        lose_known_logs(cluster);
     if (verdict == ZMQNET_EPROTO)
         rc = lose_all_logs(cluster, listing->n > 0, diag);
     else if (verdict == 0)
@@ -124,8 +134,11 @@ void zn_damage_note_logs(struct zn_cluster *cluster)
     zmqnet_raft *open[ZN_RAFT_LOGS_MAX];
     struct zmqnet_diag unread;
     size_t known_n = known->n;
-    for (size_t i = logs ? zn_logs_list(logs, open) : 0; i-- > 0;)
+    for (size_t i = logs ? zn_logs_list(logs, open) : 0; i-- > 0;) {
         zn_log_names_add(known, open[i]->actor->options->name);
+        if (known_n == 0)
+            cluster->state.wal_id = zn_logstore_wal_id(open[i]->actor->store);
+    }
     if (known->n != known_n)
         (void)zn_cluster_commit(cluster, &unread);
 }

@@ -101,10 +101,11 @@ int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id)
     char aside[32];
     struct stat attributes;
     snprintf(aside, sizeof aside, ZN_ASIDE_FORMAT, (unsigned)aside_id);
-    if (zn_fs_lstat(dir, name, &attributes) == 0 && S_ISLNK(attributes.st_mode))
+    bool is_data_dir = strcmp(name, ZN_MACHINE_LOGS) == 0;
+    if (is_data_dir && zn_fs_lstat(dir, name, &attributes) == 0 && S_ISLNK(attributes.st_mode))
         return set_aside_in_place(dir, name, aside);
     if (zn_fs_rename(dir, name, aside) != 0 && errno != ENOENT)
-        return errno == EBUSY ? set_aside_in_place(dir, name, aside) : errno;
+        return is_data_dir && errno == EBUSY ? set_aside_in_place(dir, name, aside) : errno;
     return zn_fs_fsync(dir) == 0 ? 0 : errno;
 }
 
@@ -257,25 +258,4 @@ bool zn_machine_has_only_own_files(const char *log_dir)
     struct zmqnet_diag unread;
     bool has_foreign = false;
     return list_entries(log_dir, note_if_foreign, &has_foreign, &unread) == 0 && !has_foreign;
-}
-
-bool zn_log_names_has(const struct zn_log_names *names, const char *name)
-{
-    for (size_t i = 0; i < names->n; i++)
-        if (strcmp(names->at[i], name) == 0)
-            return true;
-    return false;
-}
-
-void zn_log_names_add(struct zn_log_names *names, const char *name)
-{
-    if (names->n < ZN_RAFT_LOGS_MAX && !zn_log_names_has(names, name))
-        snprintf(names->at[names->n++], sizeof *names->at, "%s", name);
-}
-
-void zn_log_names_erase(struct zn_log_names *names, const char *name)
-{
-    for (size_t i = 0; i < names->n; i++)
-        if (strcmp(names->at[i], name) == 0)
-            memmove(names->at[i], names->at[--names->n], sizeof *names->at);
 }

@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
+#include "cluster/log_names.h"
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
@@ -37,8 +38,8 @@ struct zn_path zn_recovery_path(const char *dir, const char *log);
 /* Both functions can be repeated after a crash, make their result durable, and return 0 or an
  * errno. */
 int zn_machine_delete_tree(int dir, const char *name);
-/* Renames the directory `name`. A mount point or a symbolic link keeps its place, and its files move
- * to a subdirectory instead. */
+/* Renames the directory `name`. If ZN_MACHINE_LOGS is a mount point or a symbolic link, it keeps
+ * its place, and its files move to a subdirectory instead. */
 int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id);
 
 /* What the directory of the program's logs contains. */
@@ -52,11 +53,6 @@ enum zn_logs_found {
 /* Returns 0, or the code of `diag`. Changes nothing. */
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
 
-struct zn_log_names {
-    size_t n;
-    char at[ZN_RAFT_LOGS_MAX][ZN_NAME_MAX + 1];
-};
-
 /* Lists the logs that have been bootstrapped or joined in `log_dir`, and those whose metadata
  * cannot be read. Returns 0, or the code of `diag`. */
 int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag);
@@ -65,11 +61,6 @@ int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names
                             struct zmqnet_diag *diag);
 /* Returns false if the directory has a file that no log has created, or cannot be listed. */
 bool zn_machine_has_only_own_files(const char *log_dir);
-bool zn_log_names_has(const struct zn_log_names *names, const char *name);
-/* Does nothing if the name is present, or the list is full. */
-void zn_log_names_add(struct zn_log_names *names, const char *name);
-/* Does nothing if the name is missing. Changes the order. */
-void zn_log_names_erase(struct zn_log_names *names, const char *name);
 
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
  * has other machines or clients, or must still tell other machines of its recovery. */

@@ -18,6 +18,7 @@
  *   install.c     stores the state, and then passes it to the node
  *   directory.c   the machine's directory
  *   state.c       the machine's file
+ *   log_names.c   a set of the names of logs
  */
 #ifndef ZN_CLUSTER_INTERNAL_H
 #define ZN_CLUSTER_INTERNAL_H

@@ -6,6 +6,7 @@ sources = {
   'directory.c': ['cold'],
   'install.c': ['cold'],
   'join.c': ['cold'],
+  'log_names.c': ['cold'],
   'open.c': ['cold'],
   'operations.c': ['cold'],
   'recover.c': ['cold'],

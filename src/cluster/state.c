@@ -113,6 +113,7 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     zn_json_put(&object, "used_invitation", zn_json_key(state->used_invitation));
     zn_json_put(&object, "aside_id", zn_json_id(state->aside_id));
     zn_json_put(&object, "resets_system_log", json_boolean(state->resets_system_log));
+    zn_json_put(&object, "wal_id", zn_json_id(state->wal_id));
     zn_json_put(&object, "known_logs", names_to_json(&state->known_logs));
     zn_json_put(&object, "lost_logs", names_to_json(&state->lost_logs));
     zn_json_put(&object, "restores", json_boolean(state->restores));
@@ -224,6 +225,8 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
         zn_json_read_id(json_object_get(object, "aside_id"), &state->aside_id) &&
         read_names(json_object_get(object, "known_logs"), &state->known_logs) &&
         read_names(json_object_get(object, "lost_logs"), &state->lost_logs) &&
+        (state->known_logs.n == 0 ||
+         zn_json_read_id(json_object_get(object, "wal_id"), &state->wal_id)) &&
         read_lists(object, state) && read_membership(object, state);
     int rc = is_valid ? 0 : ZMQNET_ECONFIG;
     if (rc == 0)

@@ -8,7 +8,7 @@
 #define ZN_CLUSTER_STATE_H
 
 #include "cluster/core/document.h"
-#include "cluster/directory.h"
+#include "cluster/log_names.h"
 #include "mesh/curve/pair.h"
 
 #define ZN_MACHINE_FILE_COPY "cluster.copy.json"
@@ -43,8 +43,9 @@ struct zn_machine_state {
     bool resets_system_log;
     bool restores; /* the logs start from the backups in ZN_RECOVERY_DIR */
 
-    /* Without these lists, a machine that has lost the directory of its logs would begin empty
+    /* Without these members, a machine that has lost the directory of its logs would begin empty
      * logs, and would look healthy. damage.c maintains them. */
+    uint64_t wal_id;                /* identifies the directory that had `known_logs` */
     struct zn_log_names known_logs; /* the logs that the directory had at the last start */
     struct zn_log_names lost_logs;  /* they may join a log of other machines, but never begin */
 

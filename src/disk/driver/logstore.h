@@ -244,6 +244,8 @@ int zn_logstore_lock(struct zn_logstore *store, const struct zn_logstores *other
                      const struct zn_claim *claim, struct zn_fault *fault);
 /* Returns the metadata, as far as it could be read. No job may be running. */
 const struct zn_metadata *zn_logstore_metadata(const struct zn_logstore *store);
+/* Returns the random id that the data directory received when it was created. */
+uint64_t zn_logstore_wal_id(const struct zn_logstore *store);
 /* Calls `visit` with the name of each log that has a subdirectory or a manifest entry. A name may
  * be passed twice. */
 int zn_logstore_list_logs(const struct zn_logstore *store,

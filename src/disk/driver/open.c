@@ -74,6 +74,8 @@ int zn_logstore_lock(struct zn_logstore *store, const struct zn_logstores *other
     return rc;
 }
 
+uint64_t zn_logstore_wal_id(const struct zn_logstore *store) { return store->dir->files.wal_id; }
+
 const struct zn_metadata *zn_logstore_metadata(const struct zn_logstore *store)
 {
     assert(zn_worker_is_idle(&store->worker));

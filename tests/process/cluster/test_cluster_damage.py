@@ -113,6 +113,30 @@ def test_a_directory_that_was_only_missing_is_used_when_it_is_back():
         assert not cluster.state("alpha")["state"]["lost_logs"]
 
 
+def test_a_disk_that_is_missing_for_the_second_time_is_noticed_again():
+    """The first start without the disk leaves empty logs under the mount point."""
+    with Counters(1) as cluster:
+        log, disk, beneath = (
+            cluster.dir / "alpha/log",
+            cluster.dir / "disk",
+            cluster.dir / "beneath",
+        )
+        beneath.mkdir(0o700)
+        cluster.create("alpha")
+        for count in 1, 2:
+            assert cluster.count() == count
+            cluster.kill("alpha")
+            log.rename(disk)
+            beneath.rename(log)
+            cluster.begin("alpha")
+            has_lost_data(cluster)
+            cluster.kill("alpha")
+            log.rename(beneath)
+            disk.rename(log)
+            cluster.begin("alpha")
+        assert cluster.count() == 3
+
+
 @pytest.mark.parametrize(
     "layout", ["link", pytest.param("mount", marks=pytest.mark.needs("mounts"))]
 )
