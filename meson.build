@@ -4,7 +4,7 @@ project('zmqnet', 'c',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: [
-    'c_std=gnu11',
+    'c_std=gnu2x', # C23, which Meson knows by that name only since 1.4
     'buildtype=debugoptimized', # -O2 -g
     'warning_level=2',          # -Wall -Wextra
     'b_pie=true',
@@ -12,6 +12,10 @@ project('zmqnet', 'c',
 )
 
 cc = meson.get_compiler('c')
+oldest = cc.get_id() == 'clang' ? '22' : '16'
+assert(cc.version().version_compare('>=' + oldest),
+  'zmqnet needs GCC 16 or clang 22, but the compiler is @0@ @1@. Install a newer one, and set CC'.format(
+    cc.get_id(), cc.version()))
 fs = import('fs')
 pkg = import('pkgconfig')
 
@@ -161,7 +165,7 @@ if get_option('tests') and not meson.is_subproject()
   executable('log-counter', 'examples/log_counter.c', include_directories: public_inc, link_with: zmqnet_so)
   executable('service-counter', 'examples/service_counter.c',
     include_directories: public_inc,
-    override_options: 'c_std=c11',
+    override_options: 'c_std=c2x',
     c_args: '-U_GNU_SOURCE',
     link_with: zmqnet_so)
   executable('counter-test', 'tests/programs/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)

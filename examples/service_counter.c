@@ -2,7 +2,7 @@
 /*
  * A replicated counter, as a service. Each request returns the next number.
  *
- *     cc -std=c11 service_counter.c $(pkg-config --cflags --libs zmqnet) -o counter
+ *     cc -std=c23 service_counter.c $(pkg-config --cflags --libs zmqnet) -o counter
  *     ./counter &                                 a single replica, with its data in counter.data
  *     zmqnet send --ordered --json --data counter.data next
  *     zmqnet sql --data counter.data 'SELECT * FROM records'

@@ -21,7 +21,7 @@ struct log_load {
     bool goes_on;
 };
 
-static inline _Noreturn void log_fail(const char *what, const char *why)
+[[noreturn]] static inline void log_fail(const char *what, const char *why)
 {
     fprintf(stderr, "%s: %s\n", what, why);
     exit(1);

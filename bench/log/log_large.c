@@ -69,7 +69,7 @@ static int restore(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg
 
 static void *sync_on(void *path)
 {
-    static const _Alignas(PAGE_BYTES) uint8_t page[PAGE_BYTES];
+    static const alignas(PAGE_BYTES) uint8_t page[PAGE_BYTES];
     int fd = open(path, O_CREAT | O_WRONLY | O_DIRECT | O_DSYNC, 0600);
     for (unsigned i = 0;; i = (i + 1) % SYNCS_MAX) {
         syncs[i].begin_us = zn_clock_us();
@@ -115,7 +115,7 @@ static void done(const zmqnet_result *result, void *begun_us)
 }
 
 /* Each entry has its time. One that meets backpressure waits, and is late. */
-static _Noreturn void append(unsigned rate)
+[[noreturn]] static void append(unsigned rate)
 {
     static const char body[LOG_ENTRY_BYTES];
     uint64_t due_us = zn_clock_us();

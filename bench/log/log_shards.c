@@ -163,7 +163,7 @@ static void append_next(void)
         log_fail("an append", zmqnet_error_text(rc));
 }
 
-static _Noreturn void run_load(uint32_t shards, unsigned open, unsigned ms)
+[[noreturn]] static void run_load(uint32_t shards, unsigned open, unsigned ms)
 {
     is_sharded = shards > 0;
     /* The client learns the leaders first. */

@@ -16,7 +16,7 @@ static const char USAGE[] =
     "MESSAGE\n"
     "       zmqnet-pattern reqrep|router|pubsub -p peers.json bench -n bravo [-c 27] [-d 10s]";
 
-static _Noreturn __attribute__((format(printf, 1, 2))) void die(const char *format, ...)
+[[noreturn]] static __attribute__((format(printf, 1, 2))) void die(const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -4,7 +4,6 @@
 #ifndef PATTERNS_H
 #define PATTERNS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <zmq.h>
 

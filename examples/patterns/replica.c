@@ -28,7 +28,7 @@ void say_ready(const struct mesh *mesh)
 
 /* ---- sockets ---- */
 
-static _Noreturn void fail(const char *what)
+[[noreturn]] static void fail(const char *what)
 {
     fprintf(stderr, "%s: %s\n", what, zmq_strerror(errno));
     exit(1);

@@ -13,8 +13,8 @@
 
 /* The size of a struct as of the release in which `member` was its last. */
 #define ZN_SIZE_THROUGH(type, member)                                                              \
-    ((offsetof(type, member) + sizeof((type *)0)->member + _Alignof(size_t) - 1) &                 \
-     ~(_Alignof(size_t) - 1))
+    ((offsetof(type, member) + sizeof((type *)0)->member + alignof(size_t) - 1) &                  \
+     ~(alignof(size_t) - 1))
 
 /* The size of each public struct in release 0.5. The functions of the symbol version ZMQNET_0.5
  * assume this size if the caller leaves the struct's `size` member 0. */

@@ -3,7 +3,6 @@
 #ifndef ZN_BASE_ARRAY_H
 #define ZN_BASE_ARRAY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef ZN_BASE_HEAP_H
 #define ZN_BASE_HEAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ZN_HEAP_OUT UINT32_MAX

@@ -15,12 +15,12 @@
 #define ZN_BASE_HOOK_H
 
 #if defined(ZN_SIMULATION) || defined(ZN_TEST_LIBRARY)
-#define ZN_HOOKED(name) __typeof__(name) name __asm__("real_" #name)
+#define ZN_HOOKED(name) typeof(name) name __asm__("real_" #name)
 #else
-#define ZN_HOOKED(name) __typeof__(name) name
+#define ZN_HOOKED(name) typeof(name) name
 #endif
 
 /* In the simulator: declares the library's definition of a hooked function. */
-#define ZN_DECLARE_REAL(name) __typeof__(name) real_##name
+#define ZN_DECLARE_REAL(name) typeof(name) real_##name
 
 #endif

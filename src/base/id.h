@@ -6,7 +6,6 @@
 #ifndef ZN_BASE_ID_H
 #define ZN_BASE_ID_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "zmqnet.h"

@@ -2,7 +2,6 @@
 #ifndef ZN_BASE_INDEX_H
 #define ZN_BASE_INDEX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/rand.h"

@@ -3,7 +3,6 @@
 #ifndef ZN_BASE_KEY_H
 #define ZN_BASE_KEY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

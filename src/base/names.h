@@ -3,7 +3,6 @@
 #ifndef ZN_BASE_NAMES_H
 #define ZN_BASE_NAMES_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

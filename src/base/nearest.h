@@ -2,7 +2,6 @@
 #ifndef ZN_BASE_NEAREST_H
 #define ZN_BASE_NEAREST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Finds the best suggestion for a misspelled word. Returns true, and updates *distance, if `word`

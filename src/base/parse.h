@@ -2,7 +2,6 @@
 #ifndef ZN_BASE_PARSE_H
 #define ZN_BASE_PARSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -16,7 +16,6 @@
 #define ZN_BASE_QUOTA_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

@@ -3,7 +3,6 @@
 #ifndef ZN_BASE_RANGES_H
 #define ZN_BASE_RANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

@@ -4,7 +4,6 @@
 #define ZN_BASE_SET_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

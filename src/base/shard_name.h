@@ -7,7 +7,6 @@
 #ifndef ZN_BASE_SHARD_NAME_H
 #define ZN_BASE_SHARD_NAME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

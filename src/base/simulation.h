@@ -18,8 +18,6 @@
 #ifndef ZN_BASE_SIMULATION_H
 #define ZN_BASE_SIMULATION_H
 
-#include <stdbool.h>
-
 /* The kinds of ZN_BUGGIFY(). The columns are the name, the name of the plan step that enables the
  * kind, and one_in_max. An enabled kind is true in one of N calls, where the seed chooses N up to
  * one_in_max. */

@@ -16,7 +16,6 @@
 #define ZN_CLUSTER_DIRECTORY_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

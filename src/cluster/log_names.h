@@ -3,7 +3,6 @@
 #ifndef ZN_CLUSTER_LOG_NAMES_H
 #define ZN_CLUSTER_LOG_NAMES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/limits.h"

@@ -4,7 +4,6 @@
 #define ZN_OS_ADDRESS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

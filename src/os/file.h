@@ -2,7 +2,6 @@
 #ifndef ZN_OS_FILE_H
 #define ZN_OS_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
 

@@ -23,13 +23,13 @@ static _Atomic uint32_t flags[ZN_FDS_MAX / WORD_BITS];
 static atomic_int flags_end; /* no descriptor from here on has had the flag */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* also held during fork() */
-static _Thread_local volatile sig_atomic_t lock_depth;
+static thread_local volatile sig_atomic_t lock_depth;
 static struct zn_clofork_port *ports;
 static atomic_int delays_n; /* grows only under the lock */
 
 static atomic_uint generation = 1;
 /* The arguments of zn_fork_keeping(), while this thread is in it. */
-static _Thread_local const struct kept_fds {
+static thread_local const struct kept_fds {
     int fd;
     const int *others;
     size_t others_n;

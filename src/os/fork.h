@@ -10,7 +10,6 @@
 #ifndef ZN_OS_FORK_H
 #define ZN_OS_FORK_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "os/address.h"

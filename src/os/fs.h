@@ -11,7 +11,6 @@
 #define ZN_OS_FS_H
 
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>

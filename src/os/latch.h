@@ -7,7 +7,6 @@
 #define ZN_OS_LATCH_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "os/clock.h"
 #include "os/thread.h"

@@ -6,8 +6,6 @@
 #ifndef ZN_OS_LOCAL_SOCKET_H
 #define ZN_OS_LOCAL_SOCKET_H
 
-#include <stdbool.h>
-
 #define ZN_LOCAL_SOCKET_NAME "zmqnet.sock"
 
 /* Creates the socket in the directory `dir`, whose path is `path`, and listens at it. The caller

@@ -100,7 +100,7 @@ static void offer_to_oom_killer(void)
     }
 }
 
-static _Noreturn void end_child(const struct zn_process *p, int result)
+[[noreturn]] static void end_child(const struct zn_process *p, int result)
 {
     p->shared->result = result;
     _exit(result);

@@ -8,7 +8,6 @@
 #ifndef ZN_OS_PROCESS_H
 #define ZN_OS_PROCESS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct zn_process;

@@ -5,7 +5,6 @@
 #ifndef ZN_OS_PROGRAM_H
 #define ZN_OS_PROGRAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* getenv(). */

@@ -12,7 +12,6 @@
 #define ZN_OS_SIGNALS_H
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Gets the calling thread's mask, without the crash signals, so that another thread can adopt

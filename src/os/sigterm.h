@@ -11,8 +11,6 @@
 #ifndef ZN_OS_SIGTERM_H
 #define ZN_OS_SIGTERM_H
 
-#include <stdbool.h>
-
 /* Puts our handler in front of the present disposition, unless the signal is ignored. Repeat the
  * call from time to time, because the program may install another handler. A program that has used
  * more than 8 different dispositions keeps the further ones to itself. */

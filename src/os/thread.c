@@ -9,7 +9,7 @@
 #include "os/clock.h"
 #include "os/signals.h"
 
-_Thread_local struct zn_thread_locals zn_this_thread;
+thread_local struct zn_thread_locals zn_this_thread;
 
 static int create(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
 {

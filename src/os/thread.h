@@ -3,7 +3,6 @@
 #define ZN_OS_THREAD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The sizes of stacks. We choose them, because the default is 128 KiB with musl, and depends on
@@ -43,6 +42,6 @@ struct zn_thread_locals {
     const void *worker;    /* the worker whose jobs this thread is running */
     uint32_t save_version; /* the version of the state that this thread is saving; 0: none */
 };
-extern _Thread_local struct zn_thread_locals zn_this_thread;
+extern thread_local struct zn_thread_locals zn_this_thread;
 
 #endif

@@ -6,7 +6,6 @@
 #ifndef ZN_OS_URING_H
 #define ZN_OS_URING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -22,7 +22,6 @@
 #ifndef ZN_OS_VOLUME_H
 #define ZN_OS_VOLUME_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Returns whether the file `fd` in the directory `dir` is in a volume, and nobody outside the

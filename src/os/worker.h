@@ -15,7 +15,6 @@
 #define ZN_OS_WORKER_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "os/signals.h"

@@ -9,8 +9,6 @@
 #ifndef ZN_RAFT_CONFIGURATION_H
 #define ZN_RAFT_CONFIGURATION_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 #include "raft/entry.h"
 #include "raft/program.h"

@@ -4,7 +4,6 @@
 #ifndef ZN_RAFT_HEALTH_REPORT_H
 #define ZN_RAFT_HEALTH_REPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "raft/limits.h"

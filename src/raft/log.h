@@ -2,8 +2,6 @@
 #ifndef ZN_RAFT_LOG_H
 #define ZN_RAFT_LOG_H
 
-#include <stdbool.h>
-
 #include "raft/configuration.h"
 
 struct zn_raft_log_cell {

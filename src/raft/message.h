@@ -8,8 +8,6 @@
 #ifndef ZN_RAFT_MESSAGE_H
 #define ZN_RAFT_MESSAGE_H
 
-#include <stdbool.h>
-
 #include "raft/entry.h"
 
 /* The message types: enum name and printed name. The position in this list is the value on the

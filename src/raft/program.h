@@ -4,7 +4,6 @@
 #ifndef ZN_RAFT_PROGRAM_H
 #define ZN_RAFT_PROGRAM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

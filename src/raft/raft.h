@@ -24,8 +24,6 @@
 #ifndef ZN_RAFT_RAFT_H
 #define ZN_RAFT_RAFT_H
 
-#include <stdbool.h>
-
 #include "base/limits.h"
 #include "raft/checksums.h"
 #include "raft/configuration.h"

@@ -22,7 +22,6 @@
 #ifndef ZN_RAFT_SESSIONS_H
 #define ZN_RAFT_SESSIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef ZN_RECORDS_KEY_PART_H
 #define ZN_RECORDS_KEY_PART_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

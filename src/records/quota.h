@@ -10,7 +10,6 @@
 #define ZN_RECORDS_QUOTA_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct zn_records_quota {

@@ -16,7 +16,6 @@
 #define ZN_RECORDS_TREE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "records/bound.h"

@@ -43,7 +43,7 @@ struct tally {
 
 /* ---- the command line ---- */
 
-static _Noreturn void refuse(const char *word, const char *problem)
+[[noreturn]] static void refuse(const char *word, const char *problem)
 {
     fprintf(stderr, "%s: %s\n\n%s", word, problem, sim_world.subject->usage);
     exit(2);

@@ -15,7 +15,6 @@
 #ifndef ZN_SIM_PLAN_H
 #define ZN_SIM_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

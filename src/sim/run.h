@@ -12,7 +12,7 @@ struct sim_run_options {
 };
 
 /* Runs the plan, fills in the outcome, and exits this real process. */
-_Noreturn void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
-                       struct sim_outcome *outcome);
+[[noreturn]] void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
+                          struct sim_outcome *outcome);
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef ZN_SIM_SOMETIMES_H
 #define ZN_SIM_SOMETIMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SIM_SOMETIMES_MAX 384

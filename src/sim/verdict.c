@@ -34,7 +34,7 @@ void sim_verdict_open(struct sim_outcome *shared, bool is_strict)
 }
 
 /* Not by exit(), which would flush the streams of killed processes. */
-static _Noreturn void end_run(void)
+[[noreturn]] static void end_run(void)
 {
     outcome->has_verdict = true;
     outcome->hash = sim_trace_hash();

@@ -124,7 +124,7 @@ const char *sim_check_name(enum sim_check check);
 /* Sets where the result of this run is stored. With `is_strict`, which regression plans use, a
  * skipped step fails the run. */
 void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
-_Noreturn void sim_verdict_pass(void);
+[[noreturn]] void sim_verdict_pass(void);
 /* Counts one event of this kind towards its minimum in SIM_PROGRESS. */
 void sim_verdict_count(enum sim_progress kind);
 /* Fails the run unless every count has reached its minimum in SIM_PROGRESS. Call this at the end of
@@ -139,8 +139,8 @@ struct sim_replica_report *sim_verdict_replica(const struct sim_host_log *at);
 void sim_verdict_skip(const struct sim_step *step);
 
 /* Ends the run with a failure of `check`. `host` is the host that the failure concerns, or NULL. */
-_Noreturn void sim_fail(enum sim_check check, const struct sim_host *host, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+[[noreturn]] void sim_fail(enum sim_check check, const struct sim_host *host, const char *format,
+                           ...) __attribute__((format(printf, 3, 4)));
 #define SIM_FAIL(name, host, ...) sim_fail(SIM_CHECK_##name, host, __VA_ARGS__)
 
 struct sim_wait {

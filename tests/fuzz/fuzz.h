@@ -8,7 +8,6 @@
 #define ZN_TESTS_FUZZ_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>

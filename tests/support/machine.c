@@ -12,14 +12,13 @@
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#define REAL(name) (__extension__(__typeof__(name) *) dlsym(RTLD_NEXT, #name))
+#define REAL(name) (__extension__(typeof(name) *) dlsym(RTLD_NEXT, #name))
 #define SUSPENDED_S 3600
 
 static bool has(const char *fault)
@@ -78,7 +77,7 @@ int timerfd_settime(int fd, int flags, const struct itimerspec *at, struct itime
 ssize_t write(int fd, const void *data, size_t bytes)
 {
     static const int errors[] = {EIO, 0, EINTR, EAGAIN, 0, ENOSPC, EDQUOT, 0, ENOBUFS, 0};
-    static _Thread_local size_t calls;
+    static thread_local size_t calls;
     if ((fd != STDOUT_FILENO && fd != STDERR_FILENO) || !has("flaky-output"))
         return REAL(write)(fd, data, bytes);
     errno = errors[calls++ % (sizeof errors / sizeof *errors)];

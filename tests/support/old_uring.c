@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define NEXT(function) ((__typeof__(&function))dlsym(RTLD_NEXT, #function))
+#define NEXT(function) ((typeof(&function))dlsym(RTLD_NEXT, #function))
 
 int io_uring_queue_init(unsigned entries, void *ring, unsigned flags)
 {

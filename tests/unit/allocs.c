@@ -14,8 +14,8 @@
 static atomic_size_t calls, bytes_in_all;
 static atomic_int armed_for; /* an enum allocs_thread, 0: nobody */
 static atomic_long left;
-static atomic_bool goes_on;     /* what fails once fails again */
-static _Thread_local bool arms; /* this thread does */
+static atomic_bool goes_on;    /* what fails once fails again */
+static thread_local bool arms; /* this thread does */
 
 void *__real_malloc(size_t bytes);
 void *__real_calloc(size_t n, size_t bytes);

@@ -8,7 +8,6 @@
 #ifndef ZN_TESTS_ALLOCS_H
 #define ZN_TESTS_ALLOCS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Of all threads, since the beginning. */

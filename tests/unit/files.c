@@ -40,7 +40,7 @@ static bool fails(void)
     return true;
 }
 
-#define DECLARE(name) __typeof__(zn_fs_##name) __real_zn_fs_##name, __wrap_zn_fs_##name
+#define DECLARE(name) typeof(zn_fs_##name) __real_zn_fs_##name, __wrap_zn_fs_##name
 #define WRAP(name, parameters, arguments)                                                          \
     DECLARE(name);                                                                                 \
     int __wrap_zn_fs_##name parameters { return fails() ? -1 : __real_zn_fs_##name arguments; }

@@ -6,8 +6,6 @@
 #ifndef ZN_TESTS_FILES_H
 #define ZN_TESTS_FILES_H
 
-#include <stdbool.h>
-
 /* After n more calls, so many fail with this error. A write that fails has written half of its
  * bytes. A sync that fails has lost the last write to its file, and later ones do not tell. */
 void files_fail(int n, int times, int error);

@@ -11,9 +11,9 @@
 #include "raw.h"
 #include "tools/cli/bench/bench.h"
 
-_Static_assert((uint8_t)ZMQNET_QUORUM_ALL == RAW_ALL &&
-                   (uint8_t)ZMQNET_QUORUM_MAJORITY == RAW_MAJORITY,
-               "a quorum is the number of votes that an ASK wants");
+static_assert((uint8_t)ZMQNET_QUORUM_ALL == RAW_ALL &&
+                  (uint8_t)ZMQNET_QUORUM_MAJORITY == RAW_MAJORITY,
+              "a quorum is the number of votes that an ASK wants");
 
 /* The answer to this head settles the broadcast of `arg`. */
 static inline struct raw_head load_ask(const struct zmqnet_call *call, void *arg)

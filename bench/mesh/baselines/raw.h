@@ -2,7 +2,6 @@
 #ifndef BENCH_RAW_H
 #define BENCH_RAW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -54,7 +54,7 @@ struct event {
     struct quota *quota; /* may be NULL */
     size_t charged_bytes;
     struct question *question; /* NULL: nobody waits */
-    _Alignas(max_align_t) char extra[];
+    alignas(max_align_t) char extra[];
 };
 
 struct mailbox {

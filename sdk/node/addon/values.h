@@ -9,7 +9,7 @@
 #ifndef ZN_ADDON_VALUES_H
 #define ZN_ADDON_VALUES_H
 
-#define NAPI_VERSION 8 /* which Node.js 18 has */
+#define NAPI_VERSION 8 /* the addon uses nothing newer */
 #include <limits.h>
 #include <node_api.h>
 #include <zmqnet_raft.h>

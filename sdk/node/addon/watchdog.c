@@ -45,7 +45,7 @@ struct watchdog {
     bool is_closed;
 };
 
-static _Thread_local struct watchdog *busy_watchdog; /* while this thread is in a watched call */
+static thread_local struct watchdog *busy_watchdog; /* while this thread is in a watched call */
 
 static void end_process(void)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * zmqnet._native is the extension module of the Python package, and contains the whole library. It
- * uses only the stable ABI of Python 3.11, so one build serves every later version.
+ * uses only the stable ABI of Python 3.15, so one build serves every later version.
  * ../zmqnet/_native.pyi describes what Python code sees of it.
  *
  * Three rules hold in every file:
@@ -37,7 +37,7 @@
 #ifndef ZN_PYTHON_NATIVE_H
 #define ZN_PYTHON_NATIVE_H
 
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030F0000
 #define PY_SSIZE_T_CLEAN
 #include <Python.h>
 #include <errno.h>

@@ -7,7 +7,6 @@
 #ifndef ZN_DISK_DRIVER_ROOM_LEDGER_H
 #define ZN_DISK_DRIVER_ROOM_LEDGER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

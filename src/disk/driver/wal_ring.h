@@ -15,8 +15,6 @@
 #ifndef ZN_DISK_DRIVER_WAL_RING_H
 #define ZN_DISK_DRIVER_WAL_RING_H
 
-#include <stdbool.h>
-
 #include "disk/driver/limits.h"
 #include "disk/files/wal.h"
 #include "os/uring.h"

@@ -4,7 +4,6 @@
 #ifndef ZN_DISK_FILES_ALARM_H
 #define ZN_DISK_FILES_ALARM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"

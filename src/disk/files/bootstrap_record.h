@@ -6,7 +6,6 @@
 #ifndef ZN_DISK_FILES_BOOTSTRAP_RECORD_H
 #define ZN_DISK_FILES_BOOTSTRAP_RECORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ZN_GENERATION_MAX (UINT64_C(1) << 62)

@@ -15,7 +15,6 @@
 #define ZN_DISK_FILES_FAULT_H
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "zmqnet.h"
 

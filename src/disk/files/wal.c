@@ -515,7 +515,7 @@ static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation 
 static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t from)
 {
     /* Not const, so that it takes no space in the library's file. */
-    static _Alignas(ZN_BLOCK_BYTES) uint8_t zeros[ZEROS_BYTES_MAX];
+    static alignas(ZN_BLOCK_BYTES) uint8_t zeros[ZEROS_BYTES_MAX];
     assert(0 < plan->zeros_bytes && plan->zeros_bytes <= sizeof zeros);
     for (uint64_t at = from; at < plan->to; at += plan->zeros_bytes) {
         size_t n = plan->to - at < plan->zeros_bytes ? (size_t)(plan->to - at) : plan->zeros_bytes;
@@ -524,7 +524,7 @@ static int format_segment(int fd, const struct zn_preallocation *plan, uint64_t 
     }
     if (!is_last_step(plan))
         return 0;
-    _Alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
+    alignas(ZN_BLOCK_BYTES) uint8_t header[ZN_SEGMENT_HEADER_BYTES];
     zn_segment_encode_header(&plan->made.segment, header);
     return zn_io_write(fd, header, sizeof header, 0);
 }

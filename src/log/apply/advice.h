@@ -9,8 +9,6 @@
 #ifndef ZN_LOG_APPLY_ADVICE_H
 #define ZN_LOG_APPLY_ADVICE_H
 
-#include <stdbool.h>
-
 #include "zmqnet_raft.h"
 
 const char *zn_advice_slow_snapshot(const struct zmqnet_raft_options *options);

@@ -13,7 +13,6 @@
 #ifndef ZN_LOG_APPLY_CHILD_H
 #define ZN_LOG_APPLY_CHILD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct zn_child;

@@ -26,7 +26,6 @@
 #define ZN_LOG_BACKUP_ROTATION_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct zn_rotation {

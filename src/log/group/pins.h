@@ -8,7 +8,6 @@
 #ifndef ZN_LOG_GROUP_PINS_H
 #define ZN_LOG_GROUP_PINS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

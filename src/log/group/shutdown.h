@@ -12,7 +12,6 @@
 #ifndef ZN_LOG_GROUP_SHUTDOWN_H
 #define ZN_LOG_GROUP_SHUTDOWN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct zn_group;

@@ -24,7 +24,6 @@
 #ifndef ZN_LOG_PROTOCOLS_SNAPSHOT_POLICY_H
 #define ZN_LOG_PROTOCOLS_SNAPSHOT_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Why a snapshot is due: name, text. */

@@ -2,7 +2,6 @@
 #ifndef ZN_MESH_CORE_FAILURE_DETECTOR_H
 #define ZN_MESH_CORE_FAILURE_DETECTOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Tracks how long the remote side of one connection has been silent. */

@@ -24,7 +24,6 @@
 #ifndef ZN_MESH_CORE_MESH_H
 #define ZN_MESH_CORE_MESH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

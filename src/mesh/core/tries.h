@@ -11,7 +11,6 @@
 #ifndef ZN_MESH_CORE_TRIES_H
 #define ZN_MESH_CORE_TRIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/set.h"

@@ -11,7 +11,6 @@
 #ifndef ZN_MESH_CURVE_CIPHER_H
 #define ZN_MESH_CURVE_CIPHER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef ZN_MESH_LOOP_BURST_H
 #define ZN_MESH_LOOP_BURST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The state of burst detection. It starts zeroed. */

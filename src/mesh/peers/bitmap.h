@@ -4,7 +4,6 @@
 #define ZN_MESH_PEERS_BITMAP_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "mesh/peers/limits.h"

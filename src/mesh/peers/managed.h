@@ -7,7 +7,6 @@
 #define ZN_MESH_PEERS_MANAGED_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,6 @@
 #define ZN_MESH_PEERS_PEERS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #ifndef ZN_MESH_TRANSPORT_ENVELOPE_H
 #define ZN_MESH_TRANSPORT_ENVELOPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,6 @@
 #ifndef ZN_MESH_TRANSPORT_FLOW_H
 #define ZN_MESH_TRANSPORT_FLOW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

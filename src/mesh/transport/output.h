@@ -4,7 +4,6 @@
 #ifndef ZN_MESH_TRANSPORT_OUTPUT_H
 #define ZN_MESH_TRANSPORT_OUTPUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

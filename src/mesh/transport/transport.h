@@ -20,7 +20,6 @@
 #ifndef ZN_MESH_TRANSPORT_TRANSPORT_H
 #define ZN_MESH_TRANSPORT_TRANSPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/epoll.h>

@@ -364,7 +364,7 @@ static __attribute__((noinline)) struct zn_span take_status_bytes(struct zn_span
 #define READ(type, ...) WITH_MEMBER(READ_##type, __VA_ARGS__, );
 #define READ_VARINT(number, member, value)                                                         \
     case ZN_PROTO_TAG(number, ZN_PROTO_VARINT):                                                    \
-        m->member = (__typeof__(m->member))(value);                                                \
+        m->member = (typeof(m->member))(value);                                                    \
         break
 #define READ_BYTES(number, read)                                                                   \
     case ZN_PROTO_TAG(number, ZN_PROTO_BYTES):                                                     \

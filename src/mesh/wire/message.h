@@ -7,7 +7,6 @@
 #ifndef ZN_MESH_WIRE_MESSAGE_H
 #define ZN_MESH_WIRE_MESSAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef ZN_MESH_WIRE_PROTOBUF_H
 #define ZN_MESH_WIRE_PROTOBUF_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

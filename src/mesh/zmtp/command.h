@@ -3,7 +3,6 @@
 #ifndef ZN_MESH_ZMTP_COMMAND_H
 #define ZN_MESH_ZMTP_COMMAND_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

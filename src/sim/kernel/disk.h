@@ -13,7 +13,6 @@
 #ifndef ZN_SIM_KERNEL_DISK_H
 #define ZN_SIM_KERNEL_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

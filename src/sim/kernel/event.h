@@ -9,7 +9,6 @@
 #ifndef ZN_SIM_KERNEL_EVENT_H
 #define ZN_SIM_KERNEL_EVENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef ZN_SIM_KERNEL_FIBER_H
 #define ZN_SIM_KERNEL_FIBER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct sim_fiber;

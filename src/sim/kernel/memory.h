@@ -8,7 +8,6 @@
 #ifndef ZN_SIM_KERNEL_MEMORY_H
 #define ZN_SIM_KERNEL_MEMORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct sim_process;

@@ -10,7 +10,7 @@
 #include "os/sigterm.h"
 #include "sim/kernel/process.h"
 
-_Thread_local struct zn_thread_locals zn_this_thread;
+thread_local struct zn_thread_locals zn_this_thread;
 
 bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
 {

@@ -22,6 +22,6 @@
  * library, and passes them on to __real_name(). ../meson.build must list `name`. If the signature
  * of `name` changes, the wrapper no longer compiles. Link-time optimisation bypasses these
  * wrappers, so code that ships must use base/hook.h. */
-#define SIM_WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+#define SIM_WRAP(name) typeof(name) __real_##name, __wrap_##name
 
 #endif

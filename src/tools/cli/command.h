@@ -15,7 +15,7 @@
 
 /* Exits with this code. If SIGINT or SIGTERM was received, exits with the code for that signal
  * instead. */
-_Noreturn void zn_command_exit(int code);
+[[noreturn]] void zn_command_exit(int code);
 /* Prints a problem on stderr, and with --json also on stdout. Returns the problem's exit code, or
  * the exit code for SIGINT or SIGTERM if one was received. */
 int zn_command_report(const struct zn_options *o, struct zn_problem *problem);

@@ -3,7 +3,6 @@
 #define ZN_TOOLS_CLI_OPTIONS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -83,7 +82,7 @@ struct zn_option {
 };
 
 #define ZN_EVERY_VERB ((1u << ZN_VERBS_N) - 1)
-_Static_assert(ZN_VERBS_N < 32, "a set of verbs is a 32-bit mask");
+static_assert(ZN_VERBS_N < 32, "a set of verbs is a 32-bit mask");
 
 /* The option table, in the order of the help text. Rows with the same name or letter must either
  * all take a value, or all take none. */

@@ -3,7 +3,6 @@
 #define ZN_TOOLS_CLI_OUTPUT_H
 
 #include <signal.h>
-#include <stdbool.h>
 
 #include "tools/text/problem.h"
 #include "tools/text/text.h"

@@ -13,7 +13,7 @@ static void show_progress(const char *activity, uint64_t records_n, unsigned per
     zn_output_warn("%s %ju records (%u%%)", activity, (uintmax_t)records_n, percent);
 }
 
-static _Noreturn void refuse_backup(const struct zn_options *o, const struct zn_fault *fault)
+[[noreturn]] static void refuse_backup(const struct zn_options *o, const struct zn_fault *fault)
 {
     const char *name = o->backup ? o->backup : "the backup of the running service";
     if (fault->code == ZMQNET_EPROTO)

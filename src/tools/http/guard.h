@@ -2,7 +2,6 @@
 #ifndef ZN_TOOLS_HTTP_GUARD_H
 #define ZN_TOOLS_HTTP_GUARD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Checks whether a web page of another site may have made this request. Browsers identify the page

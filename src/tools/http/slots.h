@@ -3,7 +3,6 @@
 #define ZN_TOOLS_HTTP_SLOTS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef ZN_TOOLS_TEXT_CONNECTIVITY_H
 #define ZN_TOOLS_TEXT_CONNECTIVITY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

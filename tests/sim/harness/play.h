@@ -11,7 +11,6 @@
 #ifndef ZN_TESTS_PLAY_H
 #define ZN_TESTS_PLAY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

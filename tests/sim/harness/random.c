@@ -75,7 +75,7 @@ int play_seed(uint64_t seed, bool hour)
 }
 
 /* Ends with the first seed that fails. */
-static _Noreturn void work(const struct random_options *o, struct worker *w)
+[[noreturn]] static void work(const struct random_options *o, struct worker *w)
 {
     for (; w->seed < o->start + o->seeds; w->seed += o->jobs) {
         setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = HANG_CPU_S}, NULL);

@@ -27,7 +27,6 @@
 #ifndef ZN_TESTS_SIM_H
 #define ZN_TESTS_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

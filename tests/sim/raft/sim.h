@@ -19,7 +19,6 @@
 #ifndef ZN_TESTS_RAFT_SIM_H
 #define ZN_TESTS_RAFT_SIM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -6,7 +6,6 @@
 #include "unit.h"
 
 #include <malloc.h>
-#include <stdbool.h>
 
 #include "base/index.h"
 #include "base/rand.h"

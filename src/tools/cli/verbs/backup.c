@@ -51,7 +51,7 @@ static struct backup {
     uint64_t progress_us;      /* when the progress was last shown */
 } backup;
 
-static _Noreturn void file_failed(const struct backup *b)
+[[noreturn]] static void file_failed(const struct backup *b)
 {
     if (b->to.is_untrusted)
         zn_command_fail(

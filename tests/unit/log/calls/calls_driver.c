@@ -20,7 +20,7 @@ static sem_t wakes;
 /* ---- the node and the clock ---- */
 
 #define FAKE(function, ...)                                                                        \
-    __typeof__(function) __wrap_##function;                                                        \
+    typeof(function) __wrap_##function;                                                            \
     __VA_ARGS__ __wrap_##function
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"

@@ -8,7 +8,6 @@
 #ifndef ZN_TESTS_API_DRIVER_H
 #define ZN_TESTS_API_DRIVER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <time.h>

@@ -4,7 +4,6 @@
 #ifndef ZN_TESTS_TRANSPORT_DRIVER_H
 #define ZN_TESTS_TRANSPORT_DRIVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"
