@@ -2,21 +2,22 @@
 # zmqnet._native: the extension module of the package for Python, with the library inside. With the option `python`,
 # which pyproject.toml sets, `meson install --tags python-runtime` installs the package, and the command inside of it.
 
-python = import('python').find_installation(pure: false, required: get_option('python'))
-if not python.found()
+# Only pip's build uses Meson's module for Python, because Debian's Meson cannot inspect a recent Python.
+if get_option('python')
+  python = import('python').find_installation(pure: false)
+  package_dir = python.get_install_dir() / 'zmqnet'
+  installed = {'install': true, 'install_tag': 'python-runtime', 'install_dir': package_dir}
+else
+  python = find_program('python3')
+  installed = {}
+endif
+python_headers = run_command(python, '-c', 'import sysconfig; print(sysconfig.get_path("include"))',
+  check: true).stdout().strip()
+if not cc.compiles('#include <Python.h>\nstatic_assert(PY_VERSION_HEX >= 0x030F0000);',
+                   args: ['-isystem', python_headers], name: 'Python 3.15')
+  assert(not get_option('python'), 'the package needs Python 3.15 or later, with its headers')
   subdir_done()
 endif
-python_headers = python.get_path('include')
-has_headers = python.language_version().version_compare('>=3.11')
-has_headers = has_headers and cc.check_header('Python.h', args: ['-isystem', python_headers])
-if not has_headers
-  assert(not get_option('python'),
-    'the package needs Python 3.11 or later, with its headers. In a checkout, `scripts/bootstrap build` installs them')
-  subdir_done()
-endif
-
-installed = {'install': get_option('python'), 'install_tag': 'python-runtime'}
-package_dir = python.get_install_dir() / 'zmqnet'
 
 shared_module('_native',
   'native/calls.c',
@@ -49,7 +50,6 @@ shared_module('_native',
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'native/native.map',
   link_depends: 'native/native.map',
   build_by_default: get_option('tests'),
-  install_dir: package_dir,
   kwargs: installed)
 
 if get_option('python')
@@ -57,8 +57,7 @@ if get_option('python')
   executable('zmqnet', cli_main,
     include_directories: inc,
     link_with: cli_lib,
-    install_dir: package_dir / 'bin',
-    kwargs: installed)
+    kwargs: installed + {'install_dir': package_dir / 'bin'})
   python.install_sources('_zmqnet_command.py')
   install_subdir('zmqnet',
     install_dir: python.get_install_dir(),

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#include <linux/futex.h>
 #include <signal.h>
+#include <stdatomic.h>
+#include <sys/syscall.h>
 #include <time.h>
 
 /* ---- the states of the library's threads ---- */
@@ -29,7 +32,7 @@ static void free_state(struct py_thread_state **link)
     if (kept.process != getpid()) /* in a child of fork(), Python has freed the state */
         return;
     PyThreadState_Clear(kept.state);
-    /* Since Python 3.12, deleting a state also unbinds the state of the calling thread. So a thread
+    /* Deleting a state also unbinds the state of the calling thread. So a thread
      * without a state does it. If no thread can be started, the empty state remains. */
     if (pthread_create(&deleter, NULL, delete_state, kept.state) == 0)
         pthread_join(deleter, NULL);
@@ -158,11 +161,49 @@ static PyObject *fuse_disarm(struct cpu_fuse *fuse, PyObject *unused)
     Py_RETURN_NONE;
 }
 
+/* ---- a wait that ignores the wall clock ---- */
+
+/* A Python that was built for glibc 2.29 or older waits for its locks and queues until a time of
+ * the wall clock. If that clock is set back by a year, such a wait lasts a year longer. A futex has
+ * a monotonic timeout, is interrupted by signals, and needs no repair after fork(). */
+
+#define FLAG_WAIT_MAX_S 3600.0
+
+/* set_flag(flag). `flag` is an array with one int. */
+static PyObject *set_flag(PyObject *module, PyObject *args)
+{
+    Py_buffer flag;
+    if (!PyArg_ParseTuple(args, "w*", &flag))
+        return NULL;
+    atomic_store((atomic_int *)flag.buf, 1);
+    syscall(SYS_futex, flag.buf, FUTEX_WAKE_PRIVATE, 1);
+    PyBuffer_Release(&flag);
+    Py_RETURN_NONE;
+}
+
+/* await_flag(flag, seconds) */
+static PyObject *await_flag(PyObject *module, PyObject *args)
+{
+    Py_buffer flag;
+    double seconds;
+    if (!PyArg_ParseTuple(args, "w*d", &flag, &seconds))
+        return NULL;
+    seconds = seconds < FLAG_WAIT_MAX_S ? seconds : FLAG_WAIT_MAX_S;
+    /* This system call takes two longs, even where time_t is wider. */
+    long timeout[2] = {(long)seconds, (long)((seconds - (double)(long)seconds) * 1e9)};
+    PY_BLOCKING(syscall(SYS_futex, flag.buf, FUTEX_WAIT_PRIVATE, 0, timeout));
+    atomic_store((atomic_int *)flag.buf, 0);
+    PyBuffer_Release(&flag);
+    return PyErr_CheckSignals() == 0 ? Py_NewRef(Py_None) : NULL;
+}
+
 bool py_add_threads(PyObject *module)
 {
     static PyMethodDef functions[] = {
         PY_METHOD("raise_in_thread", raise_in_thread, METH_VARARGS),
         PY_METHOD("abort_overdue", abort_overdue_now, METH_NOARGS),
+        PY_METHOD("set_flag", set_flag, METH_VARARGS),
+        PY_METHOD("await_flag", await_flag, METH_VARARGS),
         {0},
     };
     static PyMethodDef methods[] = {

@@ -28,12 +28,9 @@ LEASE_SECONDS = "2"
 COMPLETE = """         end(self.leased(id, token), "done", result)\n"""
 
 # It raises after it has changed the job.
-BUG = (
-    COMPLETE
-    + """\
+BUG = COMPLETE + """\
 +        assert len(self.jobs) and id % 20 != 0, "the bug"
 """
-)
 NEW_FIELD = """\
      outcome: str = ""  # the result, or the last error
 +    origin: str = "unknown"
@@ -49,9 +46,7 @@ NEW_FIELD = """\
 +        self.jobs[self.last_id].origin = "new"
 +        return self.last_id
 """
-MIGRATION = (
-    NEW_FIELD
-    + """\
+MIGRATION = NEW_FIELD + """\
 @@
      def leased(self, id: int, token: UUID) -> Job:
 -        \"""A worker whose lease has ended must not overwrite the work of its successor.\"""
@@ -67,7 +62,6 @@ MIGRATION = (
 +
 +    def checked(self, id: int, token: UUID) -> Job:
 """
-)
 RELEASES = {
     "bug": BUG,
     "fix": None,

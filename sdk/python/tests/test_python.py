@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from support import env, ports, python
+from support import env, ports, python, recorded
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -67,8 +67,7 @@ def command(mesh, *args):
 
 def test_only_local_failures_in_apply_stop_a_replica():
     """Its next start applies the entry."""
-    alone(
-        """
+    alone("""
 def wrapped():
     raise RuntimeError("of a database") from OSError(28, "full")
 def throw(error):
@@ -96,8 +95,7 @@ for i, fail in enumerate(local):
 with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
     assert [raised(alpha.append, entry).code for entry in ("7", "x")] == [1, 1]
     assert alpha.append("2").reply == b"2"
-"""
-    )
+""")
 
 
 @pytest.mark.parametrize("failure", ["MemoryError", "zmqnet.Stop", "zmqnet.Stop from OSError()"])
@@ -120,21 +118,18 @@ with replica(state=Torn()) as alpha:
 
 
 def test_a_refusal_is_one_whatever_its_cause():
-    alone(
-        """
+    alone("""
 class Careful(Sum):
     def apply(self, entry):
         raise zmqnet.Refused(400) from OSError("not a gzipped file")
 with replica(state=Careful()) as alpha:
     assert raised(alpha.append, "1").code == 400
-"""
-    )
+""")
 
 
 @pytest.mark.parametrize("answer", ["attempt()", "pool.submit(attempt)"])
 def test_a_local_failure_in_a_query_is_no_result(answer):
-    alone(
-        f"""
+    alone(f"""
 def attempt():
     if failures:
         raise failures.pop()
@@ -147,8 +142,7 @@ with replica(state=Failing()) as alpha, concurrent.futures.ThreadPoolExecutor() 
     assert client.read("").reply == b"answer"
     failures = [KeyError]
     assert raised(client.read, "").code == 1
-"""
-    )
+""")
 
 
 HELD = """
@@ -163,9 +157,7 @@ class Held(Sum):
 
 def test_a_retry_that_fails_here_stays_unknown():
     """Regression: NeverSent and EFULL said that the entry is never applied."""
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 def check(error):
     assert isinstance(error, zmqnet.Unknown) and error.receipt.retry_token == first.receipt.retry_token, repr(error)
 async def main():
@@ -185,14 +177,11 @@ with replica(state=Held()) as alpha:
     asyncio.run(main())
 check(raised(alpha.append, "1", retry=first))
 assert "The first attempt may have been applied" in str(raised(client.append, "1", retry=first))
-"""
-    )
+""")
 
 
 def test_read_local_ends_while_apply_hangs():
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as pool:
     pool.submit(alpha.append, "1")
     begun.wait()
@@ -203,8 +192,7 @@ with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as 
     assert raised(asyncio.run, read()).name == "EFULL"
     goes_on.set()
     assert alpha.read_local(lambda: ran) == []
-"""
-    )
+""")
 
 
 @pytest.mark.quick
@@ -280,8 +268,7 @@ asyncio.run(main())""",
 
 
 def test_an_invalid_name_in_a_waiting_call_fails_only_that_call():
-    alone(
-        """
+    alone("""
 zmqnet._calls.OPEN_MAX = 1
 async def main():
     async with replica() as alpha:
@@ -289,14 +276,12 @@ async def main():
         calls = [client.ask_async(name, "") for name in ("alpha", "al\\0pha", 7, "alpha")]
         results = await asyncio.gather(*calls, return_exceptions=True)
     assert [type(result).__name__ for result in results] == ["Receipt", "ValueError", "TypeError", "Receipt"]
-asyncio.run(main())"""
-    )
+asyncio.run(main())""")
 
 
 def test_a_shard_may_lack_a_method_of_its_class():
     """The library calls the same callbacks for all shards."""
-    alone(
-        """
+    alone("""
 class Odd(Sum):
     def __init__(self, shard):
         self.sync = self.on_leadership = None
@@ -307,24 +292,20 @@ failures = queue.Queue()
 import logging
 logging.getLogger("zmqnet").addFilter(lambda record: record.exc_info and failures.put(record.exc_info[0]))
 raised(lambda: replica(state=zmqnet.Shards(Odd), log="odd").start().append("1", shard_key="a", timeout=1))
-assert failures.get(timeout=30) is TypeError"""
-    )
+assert failures.get(timeout=30) is TypeError""")
 
 
 def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
-    alone(
-        """
+    alone("""
 async def main():
     async with replica():
         await asyncio.gather(*map(client.send_async, [bytes(1 << 20)] * 300))
-asyncio.run(main())"""
-    )
+asyncio.run(main())""")
 
 
 def test_a_call_that_waits_can_be_cancelled_or_expire():
-    alone(
-        """
+    alone("""
 async def main():
     alpha, bodies, goes_on = replica(), [], asyncio.Event()
     @alpha.handler
@@ -346,8 +327,7 @@ async def main():
         client.close()
         errors = await asyncio.gather(*futures, return_exceptions=True)
         assert all(isinstance(error, zmqnet.Error) for error in errors) and isinstance(errors[-1], zmqnet.NeverSent)
-asyncio.run(main())"""
-    )
+asyncio.run(main())""")
 
 
 @pytest.mark.parametrize(
@@ -404,9 +384,7 @@ class Polled(Sum):
     ],
 )
 def test_waiting_reads_hold_up_no_append(nodes, held):
-    alone(
-        POLLED
-        + f"""
+    alone(POLLED + f"""
 async def main(nodes):
     reads = [node.read_async("poll", timeout=300) for node in nodes for _ in range(1100)]
     await asyncio.to_thread(until, lambda: len(polls) >= {held})
@@ -415,14 +393,12 @@ async def main(nodes):
     assert all(result.reply == b"changed" for result in await asyncio.gather(*reads))
 with replica(state=Polled()) as alpha:
     alpha.read("")
-    asyncio.run(main({nodes}))"""
-    )
+    asyncio.run(main({nodes}))""")
 
 
 def test_a_query_may_be_overtaken_by_more_calls_than_a_replica_remembers():
     """Regression: its next try was too old, and it ended as Unknown."""
-    alone(
-        """
+    alone("""
 asked = queue.Queue()
 class Late(Sum):
     def query(self, query):
@@ -438,40 +414,31 @@ async def main():
     await late
     assert alpha.status().counters["too_old"]
 with replica(state=Late()) as alpha:
-    asyncio.run(main())"""
-    )
+    asyncio.run(main())""")
 
 
 @pytest.mark.quick
 def test_a_snapshot_is_taken_on_request():
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 goes_on.set()
 with replica(state=Held()) as alpha:
     index = alpha.append("1").index
     alpha.snapshot()
-    until(lambda: alpha.log_status().snapshot_index >= index)"""
-    )
+    until(lambda: alpha.log_status().snapshot_index >= index)""")
 
 
 def test_a_program_reports_a_problem():
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 goes_on.set()
 with replica(state=Held()) as alpha:
     for text in "the migration has failed", "":
         alpha.set_problem(text)
-        assert alpha.status().logs[""].problem == text"""
-    )
+        assert alpha.status().logs[""].problem == text""")
 
 
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 async def main():
     append = alpha.append_async("1")
     begun.wait()
@@ -480,16 +447,13 @@ async def main():
     goes_on.set()
     assert [result.reply for result in await asyncio.gather(append, *reads)] == [b"1"] * 3
 with replica(state=Held()) as alpha:
-    asyncio.run(main())"""
-    )
+    asyncio.run(main())""")
 
 
 @pytest.mark.limit(120)
 def test_clients_beyond_their_quota_wait():
     """Regression: an append that was refused for a while became too old, and ended as Unknown."""
-    alone(
-        HELD
-        + """
+    alone(HELD + """
 async def main():
     clients = [zmqnet.Client("peers.json", timeout=300) for _ in range(6)]
     appends = [client.append_async("1") for _ in range(3000) for client in clients]
@@ -499,23 +463,19 @@ async def main():
     assert int(alpha.read("").reply) == len(appends)
 with replica(state=Held()) as alpha:
     alpha.read("")
-    asyncio.run(main())"""
-    )
+    asyncio.run(main())""")
 
 
 def test_calls_are_not_full_for_their_bytes():
-    alone(
-        """
+    alone("""
 async def main():
     appends = list(map(client.append_async, [bytes(1 << 20)] * 1100))
     assert all(append.cancel() for append in appends)
-asyncio.run(main())"""
-    )
+asyncio.run(main())""")
 
 
 def test_a_reply_of_the_wrong_type_is_no_refusal():
-    alone(
-        """
+    alone("""
 class Wrong(Sum):
     def apply(self, entry):
         self.n += 1
@@ -527,14 +487,12 @@ with replica(state=state, data_dir="with/its/parents") as alpha:
     for call in alpha.append, client.append, alpha.read, client.read:
         for result in "0", "{}", "chr(0xd800)", "pool.submit(int)":
             assert type(raised(call, result)) is zmqnet.ReplyLost
-    assert state.n == 8 and raised(client.append, "0").receipt.index > 8"""
-    )
+    assert state.n == 8 and raised(client.append, "0").receipt.index > 8""")
 
 
 def test_a_call_that_interrupts_any_line_works_or_fails_at_once():
     """A tracer stands for a signal handler or a finalizer, at each line of a call."""
-    alone(
-        """
+    alone("""
 outcomes, seen = set(), set()
 def interrupt(frame, *_):
     if "zmqnet" in frame.f_code.co_filename and (line := (frame.f_code, frame.f_lineno)) not in seen:
@@ -552,13 +510,11 @@ with replica(state=Sum()) as alpha:
     sys.settrace(interrupt)
     client.append("1"), asyncio.run(read()), alpha.log_status(), alpha.reload()
     sys.settrace(None)
-assert outcomes == {True, "EDEADLK"}, outcomes"""
-    )
+assert outcomes == {True, "EDEADLK"}, outcomes""")
 
 
 def test_a_finalizer_at_exit_waits_for_no_frozen_thread():
-    proc = alone(
-        """
+    proc = alone("""
 class Lease:
     def __init__(self, *calls):
         self.calls, self.write = calls, os.write
@@ -577,28 +533,24 @@ steps = [asked.wait, zmqnet._threads.lock.acquire, taken.set, threading.Event().
 threading.Thread(target=eval, args=("[step() for step in steps]", {"steps": steps}), daemon=True).start()
 import atexit
 atexit._run_exitfuncs()
-asked.set(), taken.wait()"""
-    )
+asked.set(), taken.wait()""")
     wait_until(lambda: proc.out.matching("released"), 10, "the finalizer")
 
 
 def test_an_interrupted_call_leaks_no_lock():
     """A signal handler that raises can skip the end of a `with` (bpo-29988)."""
-    alone(
-        """
+    alone("""
 def interrupted(*_):
     del client._calls._submit
     zmqnet._threads.lock.acquire()
     raise TimeoutError
 client._calls._submit = interrupted
 assert isinstance(raised(client.status), TimeoutError)
-client.status()"""
-    )
+client.status()""")
 
 
 def test_a_job_that_a_callback_forks_is_an_ordinary_process():
-    alone(
-        """
+    alone("""
 import multiprocessing
 jobs = queue.Queue()
 def job():
@@ -620,14 +572,12 @@ with replica(state=Sum(), on_leadership=lambda term: term and start_job(term)) a
     check_job()
     alpha.handler(start_job)
     alpha.send("")
-    check_job()"""
-    )
+    check_job()""")
 
 
 def test_a_finalizer_may_call_in_any_thread():
     """A callback of the collector runs where finalizers do: here at nearly every allocation."""
-    alone(
-        """
+    alone("""
 import gc
 outcomes, main = {}, threading.get_ident()
 def finalize(*_):
@@ -639,13 +589,11 @@ with replica(state=Sum()) as alpha:
     while len(outcomes) < 3:  # `apply`, the handler, the results. The loop runs no Python
         alpha.status(), alpha.append("1"), alpha.send("")
     gc.callbacks.clear()
-assert set(outcomes.values()) == {"EDEADLK"}, outcomes"""
-    )
+assert set(outcomes.values()) == {"EDEADLK"}, outcomes""")
 
 
 def test_calls_of_handlers_do_not_wait_behind_their_callers():
-    alone(
-        """
+    alone("""
 async def main():
     alpha = replica(state=Sum())
     @alpha.handler
@@ -654,14 +602,12 @@ async def main():
     async with alpha:
         await asyncio.gather(*map(alpha.send_async, [""] * 3000))
         assert (await alpha.read_async("")).reply == b"3000"
-asyncio.run(main())"""
-    )
+asyncio.run(main())""")
 
 
 def test_a_slow_handler_has_a_bounded_backlog():
     """On a channel; the library bounds that of channel 0."""
-    alone(
-        """
+    alone("""
 zmqnet._inbox.BACKLOG_BYTES_MAX = 4 * zmqnet._inbox.BACKLOG_ITEM_BYTES
 alpha, goes_on = replica(), threading.Event()
 alpha.channel(7)(lambda message: goes_on.wait() and None)
@@ -672,8 +618,7 @@ async def main():
     results = await asyncio.gather(*futures, return_exceptions=True)
     assert [r.code for r in results if isinstance(r, zmqnet.Refused)] == [zmqnet.Refused.TRY_ANOTHER]
 with alpha:
-    asyncio.run(main())"""
-    )
+    asyncio.run(main())""")
 
 
 @pytest.mark.parametrize(
@@ -685,8 +630,7 @@ def test_ctrl_c_interrupts_a_waiting_call(call):
     with Mesh(run=0) as mesh:
         proc = python.start(
             mesh,
-            PREAMBLE
-            + """
+            PREAMBLE + """
 signal.signal(signal.SIGINT, signal.default_int_handler)
 async def append():
     await alpha.append_async("1")
@@ -705,8 +649,7 @@ with replica(state=Sum(), timeout=300) as alpha:
 
 
 def test_a_signal_handler_may_stop_a_busy_replica():
-    alone(
-        """
+    alone("""
 for i in range(10):
     with replica() as alpha:
         signal.signal(signal.SIGALRM, lambda *_: alpha.stop(0))
@@ -715,13 +658,11 @@ for i in range(10):
             while True:
                 alpha.send(""), alpha.peers
         except zmqnet.Error:
-            pass"""
-    )
+            pass""")
 
 
 def test_a_client_ends_with_its_last_reference():
-    alone(
-        """
+    alone("""
 def descriptors():
     return len(os.listdir("/proc/self/fd"))
 async def send():
@@ -731,8 +672,7 @@ with replica():
     for _ in range(5):
         assert zmqnet.Client("peers.json", timeout=60).send("").ok
         asyncio.run(send())
-    until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)"""
-    )
+    until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)""")
 
 
 # ---- the threads of the library ----
@@ -770,8 +710,7 @@ class Typed:
 def test_a_thread_keeps_its_state_until_the_replica_stops(node, call):
     """A new state for each callback took most of the time of an entry. threading.local shows the lifetime of a state."""
     alone(
-        REMEMBERS
-        + """
+        REMEMBERS + """
 with eval(sys.argv[1]) as node:
     for _ in range(20):
         eval(sys.argv[2])
@@ -840,8 +779,7 @@ until(lambda: client.status("alpha").peers["bravo"].state != "up")"""
 
 def test_the_file_of_a_snapshot_fails_after_its_callback():
     """The library has closed the file by then."""
-    alone(
-        """
+    alone("""
 class Keeps(Sum):
     def load(self, file):
         Keeps.file = file.raw
@@ -849,14 +787,11 @@ class Keeps(Sum):
 for _ in range(2):
     with replica(state=Keeps()) as alpha:
         alpha.append("1")
-assert "only until `save` or `load` returns" in str(raised(Keeps.file.read, 1))"""
-    )
+assert "only until `save` or `load` returns" in str(raised(Keeps.file.read, 1))""")
 
 
 def test_a_child_of_fork_leaves_the_thread_states_to_python():
-    alone(
-        REMEMBERS
-        + """
+    alone(REMEMBERS + """
 with replica(state=Remembers()) as alpha:
     alpha.append("")
     if (child := os.fork()) == 0:
@@ -864,22 +799,19 @@ with replica(state=Remembers()) as alpha:
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0
     alpha.append("")
-    assert len(seen) == 1"""
-    )
+    assert len(seen) == 1""")
 
 
 def test_an_entry_does_not_inherit_context_variables():
     """A replica that was restarted between the two entries would diverge."""
-    alone(
-        """
+    alone("""
 import decimal
 class Rounds(Sum):
     def apply(self, entry):
         before, decimal.getcontext().prec = decimal.getcontext().prec, 3
         return str(before)
 with replica(state=Rounds()) as alpha:
-    assert [alpha.append("").reply for _ in range(2)] == [b"28", b"28"]"""
-    )
+    assert [alpha.append("").reply for _ in range(2)] == [b"28", b"28"]""")
 
 
 def test_a_text_is_not_taken_for_a_flag():
@@ -901,12 +833,10 @@ with replica(state=Sum()) as alpha:
 
 
 def test_an_append_leaves_no_options_to_the_next():
-    alone(
-        """
+    alone("""
 with replica(state=Sum()) as alpha:
     assert raised(client.append, "1", shard_key="key").name == "ENOLOG"
-    assert int(client.append("1").reply) == 1"""
-    )
+    assert int(client.append("1").reply) == 1""")
 
 
 # ---- gevent ----
@@ -941,8 +871,7 @@ def under_gevent(program, beginning="patch, import"):
 @pytest.mark.parametrize("beginning", BEGINNINGS)
 def test_gevent_runs_other_greenlets(beginning):
     assert "Traceback" not in under_gevent(
-        POLLED
-        + """
+        POLLED + """
 with replica(state=Polled()) as alpha:
     alpha.handler(lambda message: gevent.spawn(alpha.read, "").get().reply)
     assert client.ask("alpha", "").reply == b"0"
@@ -960,32 +889,27 @@ replica().start()  # and the exit stops it""",
 @pytest.mark.parametrize("patch", ["patch_ssl()", "patch_all(thread=False, select=False)"])
 def test_gevent_without_its_threads_leaves_the_callbacks_alone(patch):
     """Some libraries patch like this, in programs that never run the hub."""
-    alone(
-        f"""
+    alone(f"""
 import gevent.monkey
 gevent.monkey.{patch}
 leads = threading.Event()
 with replica(state=Sum(), on_leadership=lambda _: leads.set()):
     leads.wait()
-    client.append("1")"""
-    )
+    client.append("1")""")
 
 
 def test_gevent_says_that_its_hub_does_not_run():
-    under_gevent(
-        """
+    under_gevent("""
 zmqnet._threads.REPOST_SECONDS = 0.01
 readable, writable = os.pipe()
 os.dup2(writable, 2)
 with replica(state=Sum()):
     zmqnet._threads.Thread(lambda: raised(client.append, "no number"), may_wait=True)
-    assert b"gevent hub is blocked" in os.read(readable, 1000)"""
-    )
+    assert b"gevent hub is blocked" in os.read(readable, 1000)""")
 
 
 def test_gevent_ends_waits():
-    assert "Traceback" not in under_gevent(
-        """
+    assert "Traceback" not in under_gevent("""
 zmqnet._calls.OPEN_MAX = 1
 bodies, goes_on, errors = [], threading.Event(), []
 with replica() as alpha:
@@ -1009,13 +933,11 @@ with replica() as alpha:
         assert False, "the handler still runs"
     gevent.spawn(goes_on.set)
 with alpha:
-    alpha.send("the port is free")"""
-    )
+    alpha.send("the port is free")""")
 
 
 def test_gevent_runs_the_state():
-    assert "Traceback" not in under_gevent(
-        """
+    assert "Traceback" not in under_gevent("""
 terms = queue.Queue()
 class Green(Sum):
     def apply(self, entry):
@@ -1031,13 +953,11 @@ with replica(state=Green(), version=3, on_leadership=lead) as alpha:
 assert terms.get() == 0
 with replica(state=Green(), version=3, data_dir="new", restore="copy") as alpha:
     assert alpha.read("").reply == b"6"
-"""
-    )
+""")
 
 
 def test_gevent_passes_ctrl_c_in_apply_on():
-    under_gevent(
-        """
+    under_gevent("""
 signal.signal(signal.SIGINT, signal.default_int_handler)
 class Interrupted(Sum):
     def apply(self, entry):
@@ -1048,16 +968,14 @@ try:
 except KeyboardInterrupt:
     with replica(state=Sum()) as alpha:
         sys.exit(alpha.read("").reply != b"1")
-assert False"""
-    )
+assert False""")
 
 
 # ---- the rest of the library ----
 
 
 def test_deferred_answers_channels_and_progress_work():
-    alone(
-        """
+    alone("""
 pool = concurrent.futures.ThreadPoolExecutor()
 def refuse():
     raise zmqnet.Refused(9, "later")
@@ -1085,8 +1003,7 @@ with alpha:
     async def send():
         await alpha.send_async("", progress=seen.append)
     asyncio.run(send())
-    assert [delivery.outcome for delivery in seen] == ["self"] * 2"""
-    )
+    assert [delivery.outcome for delivery in seen] == ["self"] * 2""")
 
 
 def test_status_and_events_describe_a_log_with_a_witness():
@@ -1114,8 +1031,7 @@ with replica(state=state, program="sum", on_event=events.put) as alpha, replica(
 
 
 def test_a_state_on_disk_runs_beside_another_log():
-    alone(
-        """
+    alone("""
 import sqlite3
 class Stored:
     def __init__(self):
@@ -1137,14 +1053,12 @@ for run in "12":
         assert (alpha.read("", log="stored").reply.decode(), stored.applied) == (run, 1)
         assert int(alpha.read("").reply) == 5 * int(run)
         assert raised(client.read, "", log="stored").name == raised(alpha.read, "", log="other").name == "ENOLOG"
-"""
-    )
+""")
 
 
 def test_peers_with_keys_can_be_updated_and_reloaded():
     """Regression: `key=` turns reloads off."""
-    alone(
-        """
+    alone("""
 zmqnet.init_keys("peers.json", "secrets")
 text = open("peers.json").read()
 peers = zmqnet.Peers.parse(text)
@@ -1166,8 +1080,7 @@ with replica(key="secrets/alpha.key") as alpha:
     alpha.update_peers(peers)
     assert alpha.peers.hash == peers.hash
 with zmqnet.Replica(peers, "alpha", key=os.path.dirname(path) + "/secrets/alpha.key", on_reload=lambda: changed) as alpha:
-    assert alpha.reload().peers_hash == changed.hash"""
-    )
+    assert alpha.reload().peers_hash == changed.hash""")
 
 
 def test_http_has_what_the_program_says():
@@ -1218,9 +1131,7 @@ def test_the_job_of_the_readme_moves_with_a_higher_token():
 
 # ---- the recipes of docs/guides/ ----
 
-SERVICE = (
-    PREAMBLE
-    + """
+SERVICE = PREAMBLE + """
 options = json.loads(sys.argv[2])
 class Bank(Sum):
     def apply(self, entry):
@@ -1240,7 +1151,6 @@ with replica(sys.argv[1], state=Bank(), data_dir=sys.argv[1], program="bank", **
     print("ready", sys.argv[1])
     ends.get()
 """
-)
 
 
 @pytest.mark.limit(120)
@@ -1297,12 +1207,10 @@ def sums():
         restart("charlie", version=2, announced_version=1)
         check("assert raised(client.append, 'double').text == 'not yet'")
         restart("charlie", version=2)
-        check(
-            """
+        check("""
 until(lambda: client.status("alpha").logs[""].version == 2)
 client.append("double")
-assert sums() == [20] * 3"""
-        )
+assert sums() == [20] * 3""")
 
 
 def test_a_replacement_founds_no_log():
@@ -1318,8 +1226,7 @@ with replica(state=Sum(), replace=True) as alpha:
 
 def test_a_program_backs_up_and_restores_its_log():
     """The log takes no clients, which must not keep its own program from a backup."""
-    alone(
-        """
+    alone("""
 async def back_up(node, path):
     return await node.backup_async(path, timeout=3600)
 with replica(state=Sum(), data_dir="data", clients=False) as alpha:
@@ -1337,13 +1244,11 @@ assert isinstance(raised(client.backup, "7", timeout=0.1), (zmqnet.NeverSent, zm
 for n in "57":
     with replica(state=Sum(), data_dir="from" + n, restore=n) as alpha:
         assert alpha.read("").reply == n.encode()
-"""
-    )
+""")
 
 
 def test_a_backup_has_the_name_of_its_log_and_the_version_of_its_state():
-    alone(
-        """
+    alone("""
 loaded = []
 class Versioned(Sum):
     def save(self):
@@ -1364,13 +1269,11 @@ assert loaded == [(b"2 2", 2)] and zmqnet.save_version() == 0
 assert "of the unnamed log" in str(raised(restore, data_dir="b", restore="again", log="jobs"))
 assert "of the unnamed program" in str(raised(restore, data_dir="b", restore="again", program="shop"))
 assert "from after a restore" in str(raised(restore, data_dir="data", log="jobs")), "the old log must not replace the file"
-"""
-    )
+""")
 
 
 def test_a_cancelled_backup_ends():
-    alone(
-        """
+    alone("""
 saving, may_save = threading.Event(), threading.Event()
 class Slow(Sum):
     def save(self):
@@ -1387,13 +1290,11 @@ with replica(state=Slow(), data_dir="data") as alpha:
     asyncio.run(main())
     may_save.set()
 assert not os.path.exists("copy")
-"""
-    )
+""")
 
 
 def test_a_backup_ends_with_its_timeout_or_its_node():
-    alone(
-        """
+    alone("""
 saving, may_save = threading.Event(), threading.Event()
 class Slow(Sum):
     def save(self):
@@ -1412,8 +1313,7 @@ with replica(state=Slow(), data_dir="data") as alpha:
     may_save.set()
 assert error.name == "ECLOSED", error
 assert not [name for name in os.listdir() if name == "copy" or name.startswith(".zmqnet-backup")]
-"""
-    )
+""")
 
 
 def test_a_disputed_state_gives_no_backup():
@@ -1441,4 +1341,18 @@ for _ in range(50_000):
         Mailbox().get(1e-6)
 """
     with Mesh(run=0) as mesh:
+        assert python.start(mesh, program).wait(25) == 0
+
+
+def test_a_wait_does_not_depend_on_the_wall_clock():
+    """The process sees a later time than the kernel, as if the clock were set back during each
+    wait. Some builds of Python then wait for years."""
+    program = """
+import contextlib, queue
+from zmqnet._threads import Mailbox
+with contextlib.suppress(queue.Empty):
+    Mailbox().get(0.01)
+"""
+    with Mesh(run=0) as mesh:
+        recorded.set_clock(mesh, hours_later=50 * 365 * 24)
         assert python.start(mesh, program).wait(25) == 0

@@ -290,17 +290,12 @@ def test_the_package_does_not_use_ctypes():
 
 
 def test_every_public_function_has_a_docstring():
-    assert (
-        run(
-            """
+    assert run("""
 import inspect, zmqnet, zmqnet.testing
 for module in zmqnet, zmqnet.testing:
     for thing in filter(callable, (getattr(module, name) for name in module.__all__)):
         members = [v for n, v in vars(thing).items() if n[0] != "_" and (inspect.isfunction(v) or type(v) is property)]
-        print(*(each for each in (thing, *members) if not each.__doc__))"""
-        ).split()
-        == []
-    )
+        print(*(each for each in (thing, *members) if not each.__doc__))""").split() == []
 
 
 def test_a_package_without_its_extension_names_the_remedy(tmp_path):

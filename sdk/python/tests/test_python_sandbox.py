@@ -44,7 +44,7 @@ from zmqnet.service.store import Store  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 
 FAILED = 65532
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 actions = []
 
 
@@ -238,7 +238,7 @@ KEPT = [
     (Pair, Pair(1)),
     (Tree, Tree([Tree([Tree()])])),
     (decimal.Decimal, decimal.Decimal("1.10")),
-    (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=datetime.timezone.utc)),
+    (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=datetime.UTC)),
     (datetime.timedelta, datetime.timedelta(1, 2, 3)),
     (pathlib.Path, pathlib.Path("a/b")),
     (pydantic.JsonValue, {"a": [1, None, 1.5]}),

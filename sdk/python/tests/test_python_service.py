@@ -62,14 +62,11 @@ CHANGED = (
         return self.calls
 """
 )
-V2 = (
-    CHANGED
-    + """
+V2 = CHANGED + """
     @zmqnet.migration(2)
     def begin_counting(data: zmqnet.StoredData) -> None:
         data.fields["calls"] = data.fields.get("calls", 0) + 1000000
 """
-)
 HEAD = "import asyncio, decimal, os, sys, threading, time, zmqnet\nfrom dataclasses import dataclass, field\n"
 # Evaluates each line of its input.
 TAIL = """
@@ -212,10 +209,7 @@ def test_typed_calls_and_the_command_line_reach_a_service():
 
 @pytest.mark.quick
 def test_a_service_can_be_called_and_watched_with_asyncio():
-    program = (
-        HEAD
-        + V1
-        + """
+    program = HEAD + V1 + """
 async def main():
     async with zmqnet.open(Shop, timeout=120) as shop:
         watch = shop.watch(Shop.left, "tea")
@@ -231,7 +225,6 @@ asyncio.run(main())
 with zmqnet.open(Shop, timeout=120) as shop:
     print(next(shop.watch(Shop.left, "tea")), asyncio.run(shop.aio.call(Shop.left, "tea")))
 """
-    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert proc.wait(60) == 0 and proc.out.all() == ["0", "True", "51", "51 51"]
@@ -269,16 +262,12 @@ def test_uvicorn_does_not_start_with_a_class_that_is_refused():
 
 
 def test_a_call_waits_for_a_start_that_nobody_has_awaited():
-    program = (
-        HEAD
-        + V1
-        + """
+    program = HEAD + V1 + """
 async def main():
     print(await zmqnet.open(Shop, timeout=120).aio.call(Shop.add, "tea"))
     zmqnet.open(Shop, data_dir="other", restore="missing.backup", timeout=120).call(Shop.add, "tea")
 asyncio.run(main())
 """
-    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert (
@@ -288,9 +277,7 @@ asyncio.run(main())
         )
 
 
-UNRULY = (
-    V1
-    + """
+UNRULY = V1 + """
     rows: zmqnet.Table[int, str] = zmqnet.table()
 
     @zmqnet.command
@@ -301,7 +288,6 @@ UNRULY = (
         return str(names["result"])
 decimal.getcontext().rounding = decimal.ROUND_HALF_UP
 """
-)
 
 
 @pytest.mark.limit(120)
@@ -381,10 +367,7 @@ def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again(shortage
 
 
 def test_a_closed_or_abandoned_watch_is_cancelled_at_the_replica():
-    program = (
-        HEAD
-        + V1
-        + """
+    program = HEAD + V1 + """
 async def held(shop, n):
     [name] = shop.client.peers.replicas
     while (await shop.client.status_async(name)).logs["Shop"].held_queries != n:
@@ -407,7 +390,6 @@ async def main():
         await asyncio.wait_for(held(shop, 0), 25)
 asyncio.run(main())
 """
-    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert proc.wait(80) == 0, proc.err.text()
@@ -629,11 +611,7 @@ def test_a_restored_backup_is_checked_against_the_types_and_migrated():
         )
 
 
-TYPES = (
-    HEAD
-    + "from zmqnet.testing import Sandbox\n"
-    + V1
-    + """
+TYPES = HEAD + "from zmqnet.testing import Sandbox\n" + V1 + """
     def plain(self) -> int:
         return self.left("tea")
 
@@ -682,7 +660,6 @@ async def main() -> None:
     Sandbox(Shop).upgrade(Other).call(Other.go)
     Sandbox(Shop).call(Other.go)  # wrong
 """
-)
 
 
 def test_mypy_checks_arguments_and_results(tmp_path):

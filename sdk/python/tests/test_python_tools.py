@@ -240,8 +240,7 @@ def test_200_000_records_are_the_same_after_an_export_and_an_import():
     with Services(1) as mesh:
         mesh.write(
             "jobs",
-            (env.ROOT / "examples/jobs/jobs.py").read_text()
-            + """
+            (env.ROOT / "examples/jobs/jobs.py").read_text() + """
 @dataclass
 class Filled(Jobs):
     @zmqnet.command

@@ -59,9 +59,7 @@ def migration(*lines):
         with open("attempts", "a") as attempts:
             print(os.getpid(), file=attempts)
         rows = data.table("rows")
-""" + "".join(
-        f"        {line}\n" for line in lines
-    )
+""" + "".join(f"        {line}\n" for line in lines)
 
 
 TO_CENTS = 'rows.update(lambda row: {"cents": 100 * int(row["euros"])})'

@@ -16,14 +16,11 @@ zmqnet = python.import_package()
 pytestmark = [pytest.mark.limit(180)]
 
 BLOCK = "threading.Event().wait()"
-ROTA = (
-    WORKSHOP
-    + """
+ROTA = WORKSHOP + """
 @dataclass
 class Rota(Workshop):
     pass
 """
-)
 
 
 def workshop(count=1, keyed=True):
@@ -190,9 +187,7 @@ def test_work_drains_from_a_store_that_is_above_its_limit():
 
 
 def test_pending_timers_cause_no_entries_and_an_async_task_uses_the_loop_of_the_program():
-    program = (
-        WORKSHOP
-        + """
+    program = WORKSHOP + """
 async def main():
     global loop
     loop = asyncio.get_running_loop()
@@ -206,7 +201,6 @@ async def main():
             print(notes)
 asyncio.run(main())
 """
-    )
     with workshop() as mesh:
         server = python.start(mesh, program, ZMQNET_NAME="alpha")
         wait_until(
@@ -253,9 +247,7 @@ def test_a_timer_that_is_due_sooner_wakes_the_scheduler():
 @pytest.mark.parametrize("host", ["idle", "busy"])
 def test_the_exit_of_a_program_fails_no_task(host):
     """The host's thread stops the replica. If that thread is busy, it learns of the exit late."""
-    program = (
-        WORKSHOP.replace("timeout=3,", "timeout=600,")
-        + """
+    program = WORKSHOP.replace("timeout=3,", "timeout=600,") + """
 def closing():
     while not shop._host.is_closed:
         threading.Event().wait(0.01)
@@ -280,7 +272,6 @@ async def main():
         occupy(shop._host)
 asyncio.run(main())
 """
-    )
     with workshop() as mesh:
         exits = python.start(
             mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data", HOST=host
@@ -317,16 +308,12 @@ def test_no_work_runs_during_the_import_or_in_the_master_of_gunicorn(options):
 
 
 def test_tasks_leak_no_descriptors_under_gevent():
-    program = (
-        "import gevent.monkey; gevent.monkey.patch_all()"
-        + WORKSHOP
-        + """
+    program = "import gevent.monkey; gevent.monkey.patch_all()" + WORKSHOP + """
 with zmqnet.open(Workshop, timeout=60) as shop:
     shop.call(Workshop.add, [("patient", "task", "threading.Event().wait(0.001)")] * 200)
     any(notes.get("task", 0) >= 200 for notes in shop.watch(Workshop.notes))
     assert len(os.listdir("/proc/self/fd")) < 200
 """
-    )
     with workshop() as mesh:
         assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
 
@@ -347,9 +334,7 @@ def test_all_work_of_a_paused_service_can_be_discarded():
 
 
 def test_two_services_share_one_replica_and_a_second_open_names_the_remedy():
-    program = (
-        ROTA
-        + """
+    program = ROTA + """
 import subprocess
 
 def refusal(*classes, **options):
@@ -377,7 +362,6 @@ assert '`program` to "Rota"' in refusal(Workshop, Renamed) and "both named" in r
 _, renamed = zmqnet.open_all(Workshop, Renamed, program={Renamed: "Rota"}, timeout=60)
 assert renamed.call(Renamed.notes) == {"Rota": 2}
 """
-    )
     with workshop() as mesh:
         assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
 

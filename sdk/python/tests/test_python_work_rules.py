@@ -83,25 +83,21 @@ def rung(sandbox, seconds, **options):
 
 @pytest.mark.quick
 def test_timers_fire_at_their_times_and_in_order():
-    clock = after(
-        """
+    clock = after("""
 set_timer(None, 2, Clock.ring, "b")
 set_timer(None, START + datetime.timedelta(seconds=2), Clock.run, "self.ring('c')")
 set_timer("k", datetime.timedelta(seconds=2), self.ring, name="d")
-set_timer(None, -1e12, Clock.ring, "a")"""
-    )
+set_timer(None, -1e12, Clock.ring, "a")""")
     assert rung(clock, 1.999999) == [("a", 0)]
     assert rung(clock, 100) == [("a", 0), ("b", 2), ("c", 2), ("d", 2)] and clock.work() == []
 
 
 def test_a_key_replaces_or_cancels_a_timer_even_if_it_is_claimed():
-    clock = after(
-        """
+    clock = after("""
 set_timer("a", 1, Clock.ring, "a", "assert cancel_timer('b') and not cancel_timer('a'); set_timer('c', 5, Clock.ring, 'new c')")
 set_timer("b", 1, Clock.ring, "b")
 set_timer("c", 1, Clock.ring, "c")
-set_timer("d", 1, Clock.ring, "d", "set_timer('d', 1, Clock.ring, 'd again')")"""
-    )
+set_timer("d", 1, Clock.ring, "d", "set_timer('d', 1, Clock.ring, 'd again')")""")
     assert rung(clock, 10) == [("a", 1), ("d", 1), ("d again", 2), ("new c", 6)]
 
 
@@ -117,12 +113,10 @@ def test_work_is_part_of_its_transaction(end):
 
 
 def test_a_refusal_ends_a_timer_and_a_failure_suspends_it():
-    clock = after(
-        """
+    clock = after("""
 set_timer("refuses", 0, Clock.ring, "a", "enqueue(Clock.send); raise Refused(400)")
 set_timer("fails", 0, Clock.ring, "b", "sent.append(now()); 1 / 0")
-set_timer("works", 0, Clock.ring, "c")"""
-    )
+set_timer("works", 0, Clock.ring, "c")""")
     with pytest.raises(Failed) as failure:
         clock.advance(100)
     assert isinstance(failure.value.__cause__, ZeroDivisionError)
@@ -216,8 +210,7 @@ def test_wrong_work_fails_the_command_that_adds_it(code, text):
 
 
 def test_wrong_declarations_and_queries_are_refused():
-    def method(self, n: int) -> None:
-        ...
+    def method(self, n: int) -> None: ...
 
     for member, text in (zmqnet.task()(method), "has no `self`"), (
         zmqnet.periodic(1)(method),

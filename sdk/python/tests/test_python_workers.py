@@ -266,9 +266,7 @@ def check_clean_stop(project):
 
 # ---- gunicorn ----
 
-BUSY_WORKERS = (
-    FLASK
-    + """
+BUSY_WORKERS = FLASK + """
 import itertools, threading
 from shop import note
 
@@ -286,7 +284,6 @@ def keep_watching():
 for work in keep_ordering, keep_watching:
     threading.Thread(target=work, daemon=True).start()
 """
-)
 
 
 def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project):
@@ -372,9 +369,7 @@ def test_a_preloading_master_leaves_the_replica_to_its_workers(project):
 
 
 # A greenlet cannot be preempted. So if the call blocked the others, nobody would ever remove the file.
-GEVENT = (
-    FLASK
-    + """
+GEVENT = FLASK + """
 @app.get("/beside")
 def beside():
     import gevent
@@ -385,7 +380,6 @@ def beside():
     os.remove("hold")
     return flask.jsonify(calling.get())
 """
-)
 HELD = """
     @zmqnet.query
     def held(self) -> bool:
@@ -417,17 +411,9 @@ def test_gevent_workers_hand_over_the_replica_on_reload(project, options):
 
 
 def uwsgi(project, *options):
-    plugin = pathlib.Path("/usr/lib/uwsgi/plugins/python3_plugin.so")
-    if (
-        not plugin.exists()
-        or f"libpython3.{sys.version_info.minor}." not in proc.run("ldd", plugin).out
-    ):
-        pytest.skip("no uWSGI for this Python: on Debian, scripts/bootstrap installs it")
     project.write("app.py", FLASK)
     return project.start(
-        "uwsgi-core",
-        "--plugin",
-        "python3",
+        pathlib.Path(sys.executable).with_name("pyuwsgi"),
         "--http-socket",
         f"127.0.0.1:{project.port}",
         "--module",
@@ -475,15 +461,7 @@ def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
 
 def test_uwsgi_without_threads_is_told_what_it_needs(project):
     with project:
-        if tuple(
-            map(
-                int,
-                proc.run("sh", "-c", "uwsgi-core --version || echo 0").out.split("-")[0].split("."),
-            )
-        ) >= (2, 0, 27):
-            master = uwsgi(project, "--disable-threads")
-        else:
-            master = uwsgi(project)
+        master = uwsgi(project, "--disable-threads")
         assert master.wait(30) != 0 and master.err.matching("Start uWSGI with --enable-threads")
 
 

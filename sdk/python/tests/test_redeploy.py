@@ -26,9 +26,7 @@ def is_killed(mesh, program):
 
 
 def test_no_snapshot_is_taken_without_new_results():
-    alone(
-        CHANGED
-        + """
+    alone(CHANGED + """
 with replica(state=Sum(), data_dir="data") as alpha:
     alpha.read("")
 assert snapshots() == []
@@ -38,8 +36,7 @@ assert snapshots() == [f"snapshot-{index}"]
 with replica(state=Doubling(), data_dir="data") as alpha:
     assert alpha.read("").reply == b"1"
 assert snapshots() == [f"snapshot-{index}"]
-"""
-    )
+""")
 
 
 def test_a_kill_in_the_last_snapshot_leaves_a_checked_replay():
@@ -56,8 +53,7 @@ with replica(state=Killed(), data_dir="data") as alpha:
         )
         passes(
             mesh,
-            CHANGED
-            + """
+            CHANGED + """
 for _ in range(2):
     with replica(state=Doubling(), data_dir="data") as alpha:
         alpha.snapshot()
@@ -76,8 +72,7 @@ def test_a_fix_ends_a_mark_that_stops_the_log():
     with Mesh(run=0) as mesh:
         passes(
             mesh,
-            CHANGED
-            + """
+            CHANGED + """
 events = []
 def charlie(state):
     return replica("charlie", state=state, data_dir="c", stop_on_divergence=True, on_log_event=events.append)
@@ -98,8 +93,7 @@ def test_a_survivor_gives_a_backup_before_its_replay_is_checked():
     with Mesh(2, run=0) as mesh:
         proc = python.start(
             mesh,
-            PREAMBLE
-            + """
+            PREAMBLE + """
 with replica(state=Sum(), data_dir="a", stop_snapshot_timeout=0) as alpha, replica("bravo", state=Sum(), data_dir="b"):
     alpha.append("5")
 with replica(state=Sum(), data_dir="a"):
@@ -114,8 +108,7 @@ with replica(state=Sum(), data_dir="a"):
         assert proc.wait(60) == 0
         passes(
             mesh,
-            CHANGED
-            + """
+            CHANGED + """
 for program in Sum, Doubling:  # which must not get the entries of the backup
     with replica(state=program(), data_dir="a2", restore="copy") as alpha:
         with replica("bravo", state=program(), data_dir="b2", restore="copy") as bravo:

@@ -319,9 +319,10 @@ def test_pages_stay_live_while_servers_are_killed():
     with Shops(workers=1) as shops:
         shops.serve(*shops.names)
         names = [shops.leader(), shops.follower()]
-        with Page(shops.servers[names[0]].url) as first, Page(
-            shops.servers[names[1]].url
-        ) as second:
+        with (
+            Page(shops.servers[names[0]].url) as first,
+            Page(shops.servers[names[1]].url) as second,
+        ):
 
             def both_show(count, item, stock):
                 for page in first, second:

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The command line of `python -m zmqnet`. The subcommands themselves are in tools/."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """How the result or the exception of a handler or a query becomes an answer."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import logging
 import typing

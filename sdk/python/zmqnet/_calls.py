@@ -14,8 +14,6 @@ together, and nobody waits for another thread, which makes it several times as f
 second loop or a blocking call uses it, the node gets a thread, and a collector thread hands out the
 results. A replica has both from the start."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import contextlib

@@ -2,8 +2,6 @@
 """The messages of failed calls. The library reports only a code, so the values and the advice are
 added here. Keep this file in step with explain.js in the Node.js package."""
 
-from __future__ import annotations
-
 import typing
 
 from . import _native as lib

@@ -4,8 +4,6 @@
 A function that does not block is called with `lock` held, after check(). One that blocks is called
 only in a thread of spawn(), and close() joins these before it frees anything."""
 
-from __future__ import annotations
-
 import typing
 
 from . import _native as lib

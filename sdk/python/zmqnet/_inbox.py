@@ -2,8 +2,6 @@
 """Brings messages, events and log lines from a replica's node to the program, in threads of
 Python, so that the node's loop never runs code of the program."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import functools

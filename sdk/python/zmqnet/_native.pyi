@@ -2,17 +2,18 @@
 """The extension module, whose source is in sdk/python/native. The headers in include/ describe the
 functions behind it. An `int` result is the library's status, unless a comment says otherwise."""
 
+import array
 from collections.abc import Callable
-from typing import Any, TypeAlias, final
+from typing import Any, final
 
-Name: TypeAlias = str | bytes | None
-Fields: TypeAlias = dict[str, Any]  # the fields of one of the package's dataclasses
-Outcome: TypeAlias = tuple[int, str]  # a status, and the text of a failure
+type Name = str | bytes | None
+type Fields = dict[str, Any]  # the fields of one of the package's dataclasses
+type Outcome = tuple[int, str]  # a status, and the text of a failure
 # The kind, the status or log level, the number of the call or channel, and the value. The value is
 # None if memory was short.
-Item: TypeAlias = tuple[int, int, int, Any]
+type Item = tuple[int, int, int, Any]
 # Of a struct zn_rollout_report: the standing, data_version, is_ready, is_fatal and why.
-Report: TypeAlias = tuple[str, int, bool, bool, str]
+type Report = tuple[str, int, bool, bool, str]
 
 VERSION: str
 
@@ -109,6 +110,9 @@ def raise_in_thread(thread: int, exception: type[BaseException] | None, /) -> No
     """None withdraws an exception that has not been raised yet."""
 
 def abort_overdue() -> None: ...
+def set_flag(flag: array.array[int], /) -> None: ...
+def await_flag(flag: array.array[int], seconds: float, /) -> None:
+    """Waits until the flag is set, and clears it. May also return early."""
 
 @final
 class CpuFuse:

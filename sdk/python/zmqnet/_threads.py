@@ -6,14 +6,13 @@ The package's threads block in C, so they are threads of the system even where g
 which lets other greenlets run. A finalizer or a signal handler can interrupt any of this code, so
 whatever would wait asks why_not_wait() first."""
 
-from __future__ import annotations
-
+import array
 import contextlib
 import importlib
 import os
 import queue
 import sys
-import threading
+import time
 import typing
 
 from . import _native as lib
@@ -128,18 +127,6 @@ def why_not_wait() -> str:
 # ---- waiting ----
 
 
-def get_within(items: typing.Any, seconds: float | None) -> typing.Any:
-    """SimpleQueue.get() of CPython first takes the queue's lock if that is free, and then computes
-    the time that is left. If the thread was preempted for the whole timeout in between, that time
-    is negative, and it waits for ever. After a failed get_nowait(), the lock is not free."""
-    if seconds is not None:
-        try:
-            return items.get_nowait()
-        except queue.Empty:
-            pass
-    return items.get(timeout=seconds)
-
-
 class Mailbox:
     """A queue with one reader. put() never blocks, and is safe anywhere."""
 
@@ -156,7 +143,7 @@ class Mailbox:
         """Raises queue.Empty after `seconds`."""
         hub = gevent_hub()
         if hub is None:
-            return get_within(self._items, seconds)
+            return self.get_in_thread(seconds)
         arrived = importlib.import_module("gevent.event").Event()
         self._wake = lambda: hub.loop and hub.loop.run_callback_threadsafe(arrived.set)
         while self._items.empty():
@@ -164,6 +151,21 @@ class Mailbox:
             if not arrived.wait(seconds or IDLE_SECONDS) and seconds:
                 break
             arrived.clear()
+        return self._items.get_nowait()
+
+    def get_in_thread(self, seconds: float | None) -> typing.Any:
+        """Like get(), but blocks the whole thread. It avoids the timeout of SimpleQueue, because
+        that may depend on the wall clock (see native/threads.c)."""
+        if seconds is None:
+            return self._items.get()
+        end = time.monotonic() + seconds
+        flag = array.array("i", [0])
+        self._wake = lambda: lib.set_flag(flag)
+        try:
+            while self._items.empty() and (left := end - time.monotonic()) > 0:
+                lib.await_flag(flag, left)
+        finally:
+            self._wake = None
         return self._items.get_nowait()
 
 
@@ -203,10 +205,6 @@ def after_fork() -> None:
         thread.is_alive = False
     running.clear()
     stand_ins.clear()
-    # Before 3.11.8, Python cannot exit from a thread that `threading` has not started (gh-102512).
-    private: typing.Any = threading
-    if isinstance(threading.main_thread(), private._DummyThread) and not are_threads_greenlets():
-        private._main_thread = private._MainThread()
 
 
 os.register_at_fork(after_in_child=after_fork)
@@ -254,7 +252,7 @@ class Dispatcher:
         gevent = sys.modules["gevent"]
         caller = StandIn(role(), lib.save_version())
         results: list[object] = []
-        ended = SimpleQueue()
+        ended = Mailbox()
         has_begun = False
 
         def run() -> None:
@@ -279,7 +277,7 @@ class Dispatcher:
                         os.write(2, HUB_IS_BLOCKED)  # `logging` may need the hub
                 posts += 1
             with contextlib.suppress(queue.Empty):
-                get_within(ended, REPOST_SECONDS)
+                ended.get_in_thread(REPOST_SECONDS)
                 break
         return results
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The operations of a managed cluster. The library contains all of their rules."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import os

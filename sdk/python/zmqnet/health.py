@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The health report. The library writes it, and include/zmqnet_health.h lists the codes."""
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 

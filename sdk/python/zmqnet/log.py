@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A replicated log at a replica: its options, and the callbacks between the library and a state."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import dataclasses
@@ -23,8 +21,6 @@ from ._threads import locked, pass_on_exit
 from .results import Error, Path, Refused, check, check_flags
 from .state import Entry, File, Query, Shard, Shards, State, Writer
 from .status import Fields, LogEvent
-
-T = typing.TypeVar("T")
 
 VERSION_MAX = (1 << 32) - 1
 ROUTINE_EVENTS = ("bootstrapped", "recovered")
@@ -350,7 +346,7 @@ class QueryAnswer(Answer):
         self._send(lib.CANNOT_APPLY, b"")
 
 
-def isolated(callback: typing.Callable[..., T]) -> typing.Callable[..., T]:
+def isolated[T](callback: typing.Callable[..., T]) -> typing.Callable[..., T]:
     """Each call starts without context variables. Otherwise an entry could change the context of
     `decimal` for later entries, but not at a replica that has been restarted since then."""
     return lambda *arguments: contextvars.Context().run(callback, *arguments)

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What clients and replicas have in common, and the client."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import functools
@@ -41,8 +39,6 @@ from .watch import Watch
 
 Quorum = typing.Union[int, typing.Literal["all", "majority"]]
 Progress = typing.Callable[[Delivery], object]
-T = typing.TypeVar("T")
-AnyClient = typing.TypeVar("AnyClient", bound="Client")
 
 QUORUMS: dict[object, int] = {"all": lib.QUORUM_ALL, "majority": lib.QUORUM_MAJORITY}
 BACKUP_TIMEOUT_MAX_S = (1 << 32) // 1000
@@ -457,7 +453,7 @@ class Node:
     def _timeout_ms(self, timeout: float | None) -> int:
         return self._default_timeout_ms if timeout is None else to_ms(timeout)
 
-    def _block(self, function: typing.Callable[..., T], *arguments: object) -> T:
+    def _block[T](self, function: typing.Callable[..., T], *arguments: object) -> T:
         call = self._calls.in_thread(self, lambda _call: function(self._handle.node, *arguments))
         return typing.cast(T, self._calls.wait(call))
 
@@ -639,13 +635,13 @@ class Client(Node):
         """Close the client immediately. Pending calls raise Unknown or NeverSent."""
         self._finalizer()
 
-    def __enter__(self: AnyClient) -> AnyClient:
+    def __enter__(self) -> typing.Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    async def __aenter__(self: AnyClient) -> AnyClient:
+    async def __aenter__(self) -> typing.Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -677,7 +673,7 @@ def close_client(handle: Handle, calls: Calls) -> None:
     try:
         with locked():
             closers.add(closer := Thread(close))
-    except RuntimeError:  # Python 3.12 starts no thread at exit
+    except RuntimeError:  # Python starts no thread at exit
         if not threads.why_not_wait():
             close()
         return

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The peers file, and its keys."""
 
-from __future__ import annotations
-
 import os
 import typing
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A replica: a node that answers messages, and may keep replicated logs."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib
@@ -28,10 +26,6 @@ from .peers import Peers
 from .results import Error, Path, Refused, check, check_flags, failure
 from .state import Shards, State
 from .status import LogEvent, LogStatus, PeerEvent, Timings, read_log_status, read_timings
-
-T = typing.TypeVar("T")
-AnyHandler = typing.TypeVar("AnyHandler", bound=Handler)
-AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
 STOP_SNAPSHOT_MAX_S = 86400
 GRACE_MAX_S = 60
@@ -248,7 +242,7 @@ class Replica(Node):
         super().__init__(peers, key, timeout, message_max)
         self._handle.why_closed = NOT_STARTED
 
-    def handler(self, function: AnyHandler) -> AnyHandler:
+    def handler[AnyHandler: Handler](self, function: AnyHandler) -> AnyHandler:
         """A decorator that registers the function to call with each Message on channel 0.
 
         The function returns the reply as bytes, str or None. To reply later, it can return a
@@ -263,7 +257,9 @@ class Replica(Node):
         self._handlers[0] = function
         return function
 
-    def channel(self, number: int) -> typing.Callable[[AnyHandler], AnyHandler]:
+    def channel[AnyHandler: Handler](
+        self, number: int
+    ) -> typing.Callable[[AnyHandler], AnyHandler]:
         """Return a decorator like handler() for another channel. For example, `@replica.channel(7)`
         handles the messages sent with `channel=7`.
 
@@ -377,14 +373,14 @@ class Replica(Node):
         self._handle.dispatcher.close()
         atexit.unregister(self.stop)
 
-    def __enter__(self: AnyReplica) -> AnyReplica:
+    def __enter__(self) -> typing.Self:
         self.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.stop()
 
-    async def __aenter__(self: AnyReplica) -> AnyReplica:
+    async def __aenter__(self) -> typing.Self:
         self.start()
         return self
 
@@ -443,7 +439,7 @@ class Replica(Node):
 
     # ---- the logs of this replica ----
 
-    def read_local(
+    def read_local[T](
         self,
         function: typing.Callable[[], T],
         *,
@@ -461,7 +457,7 @@ class Replica(Node):
         function does not run."""
         return typing.cast(T, self._calls.wait(self._read_local(function, log, timeout)))
 
-    def read_local_async(
+    def read_local_async[T](
         self,
         function: typing.Callable[[], T],
         *,

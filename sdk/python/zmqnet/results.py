@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What became of a message or an entry, and the exceptions that carry it."""
 
-from __future__ import annotations
-
 import copyreg
 import dataclasses
 import os

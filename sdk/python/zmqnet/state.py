@@ -1,11 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The state behind a replicated log: what its methods get, and what their exceptions mean."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import dataclasses
-import errno
 import inspect
 import io
 import typing

@@ -2,8 +2,6 @@
 """What a replica knows about the mesh and its logs. The fields are those of include/zmqnet.h, which
 explains them. Names that end in _us are microseconds, those in _s seconds."""
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 

@@ -4,8 +4,6 @@
 The first query, and the one after a failure, is an ordinary one. So a watch for which the replicas
 have no room degrades to polling."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import queue

@@ -2,8 +2,6 @@
 """The requests of an import, as a replica answers them. They need the types of the class, whereas
 the core answers all other requests of the tools. docs/reference/service-protocol.md lists them."""
 
-from __future__ import annotations
-
 import typing
 
 from .._answers import logger

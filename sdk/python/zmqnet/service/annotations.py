@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Builds the codec for a type annotation, and refuses the types that JSON would change."""
 
-from __future__ import annotations
-
 import collections
 import collections.abc
 import dataclasses
@@ -14,9 +12,9 @@ import types
 import typing
 
 import pydantic
-import typing_extensions
 from pydantic.fields import FieldInfo
 from pydantic_core import from_json
+from typing_extensions import is_typeddict  # which also knows the TypedDict of typing_extensions
 
 from . import schema, values
 from .methods import IfAbsent, StoredAs
@@ -31,9 +29,9 @@ MAPPINGS = (dict, collections.OrderedDict, collections.defaultdict, collections.
 UNIONS = (typing.Union, types.UnionType)
 QUALIFIERS = (
     typing.Final,
-    typing_extensions.Required,
-    typing_extensions.NotRequired,
-    typing_extensions.ReadOnly,
+    typing.Required,
+    typing.NotRequired,
+    typing.ReadOnly,
 )
 CONSTRAINTS = "gt ge lt le multiple_of min_length max_length pattern max_digits decimal_places"
 CLOCKS = ("date.today", "datetime.today", "datetime.now", "datetime.utcnow")
@@ -91,7 +89,7 @@ def is_record(cls: Annotation) -> bool:
     if origin_of(cls):
         return False
     is_model = dataclasses.is_dataclass(cls) or is_subclass(cls, pydantic.BaseModel)
-    return is_model or is_named_tuple(cls) or typing_extensions.is_typeddict(cls)
+    return is_model or is_named_tuple(cls) or is_typeddict(cls)
 
 
 def type_hints(owner: typing.Any, cls: type) -> dict[str, Annotation]:
@@ -135,7 +133,7 @@ def fields_of(cls: typing.Any) -> dict[str, Declared]:
         cls.model_rebuild()
         return {name: declared_by(info) for name, info in cls.model_fields.items()}
     hints = type_hints(cls, cls)
-    if typing_extensions.is_typeddict(cls):
+    if is_typeddict(cls):
         return {name: Declared(hints[name], None, is_required(cls, name, hints)) for name in hints}
     if is_named_tuple(cls):
         hints = {name: hints.get(name, typing.Any) for name in cls._fields}
@@ -159,8 +157,8 @@ def fields_of(cls: typing.Any) -> dict[str, Declared]:
 def is_required(typed_dict: typing.Any, name: str, hints: dict[str, Annotation]) -> bool:
     """`__required_keys__` does not see a qualifier in an annotation that is a string."""
     qualifier = origin_of(hints[name])
-    if qualifier in (typing_extensions.Required, typing_extensions.NotRequired):
-        return qualifier is typing_extensions.Required
+    if qualifier in (typing.Required, typing.NotRequired):
+        return qualifier is typing.Required
     return name in typed_dict.__required_keys__
 
 
@@ -214,7 +212,7 @@ class Compiler:
             return values.Float() if annotation is float else values.Plain(annotation or NoneType)
         if annotation in (typing.Any, object, pydantic.JsonValue):
             return values.AnyJson()
-        if origin in (typing.Literal, typing_extensions.Literal):
+        if origin is typing.Literal:
             name = f"one of {', '.join(map(repr, args))}"
             return self._choice(name, [(getattr(arg, "name", None), arg) for arg in args], place)
         if hasattr(annotation, "__supertype__"):  # a NewType
@@ -374,9 +372,9 @@ class Compiler:
             raise place.refuse(f"the private attributes of {cls.__name__} would be lost")
         if is_subclass(cls, pydantic.BaseModel) or pydantic.dataclasses.is_pydantic_dataclass(cls):
             place = place._replace(model=cls)
-        elif not typing_extensions.is_typeddict(cls):
+        elif not is_typeddict(cls):
             place = place._replace(model=None)
-        is_dict = typing_extensions.is_typeddict(cls)
+        is_dict = is_typeddict(cls)
         return self._record(cls.__name__, dict if is_dict else cls, declared, place)
 
     def _record(

@@ -4,8 +4,6 @@
 This validates the result of a migration. It also enforces that the value of an absent field never
 changes: a field may get another default only if it is present in every stored value."""
 
-from __future__ import annotations
-
 import collections
 import json
 import typing
@@ -139,9 +137,9 @@ class Audit:
         remedy = "store the old value in a @zmqnet.migration"
         if is_in_record:
             remedy = f"declare the old value with zmqnet.IfAbsent(...), or {remedy}"
-        self.changed[
-            path
-        ] = f"the default of {path} has changed {change}. Keep the default, or {remedy}"
+        self.changed[path] = (
+            f"the default of {path} has changed {change}. Keep the default, or {remedy}"
+        )
         self.changed_ids.add(id(own))
         self._must_be_present[field] = f"is not stored, and {self.changed[path]}"
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Copies of a service's state in this process: from a backup, an export or a data directory."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pathlib
@@ -17,20 +15,20 @@ from . import exchange
 from .catalog import FORMAT, Catalog, read_schema
 from .definition import Definition
 from .executor import FAILED, Reply
-from .methods import CommandMethod, P, QueryMethod, R, S
+from .methods import CommandMethod, QueryMethod
 from .opening import program_of
 from .store import Store
 from .testing import Sandbox
 from .values import Json, Mismatch
 
 
-class Backup(typing.Generic[S]):
+class Backup[S]:
     """A backup that open_backup() has loaded into memory. One thread at a time may use it."""
 
     def __init__(self, sandbox: Sandbox[S]) -> None:
         self._sandbox = sandbox
 
-    def call(self, method: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call[**P, R](self, method: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Runs a query on the backup, as Service.call() does. Raises TypeError for a command."""
         __tracebackhide__ = True
         if isinstance(method, CommandMethod):
@@ -41,7 +39,7 @@ class Backup(typing.Generic[S]):
         return self._sandbox.call(method, *args, **kwargs)
 
 
-def open_backup(service: type[S], path: Path, *, program: str | None = None) -> Backup[S]:
+def open_backup[S](service: type[S], path: Path, *, program: str | None = None) -> Backup[S]:
     """Load a backup of a service, and return a Backup that answers the service's queries.
 
         yesterday = zmqnet.open_backup(Shop, "monday.backup")
@@ -155,7 +153,7 @@ def now_us() -> int:
     return time.time_ns() // 1000
 
 
-def deploy_on(world: lib.World, cls: type[S]) -> Sandbox[S]:
+def deploy_on[S](world: lib.World, cls: type[S]) -> Sandbox[S]:
     """Builds the indexes of the class, and runs its migrations. No timer or task runs unless the
     caller advances the clock of the sandbox."""
     return Sandbox._on(world, cls)

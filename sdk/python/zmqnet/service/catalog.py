@@ -4,8 +4,6 @@
 An index is a stored declaration, and its entries are computed from the JSON of the rows. So every
 release can build and maintain every index, including those that its own class does not declare."""
 
-from __future__ import annotations
-
 import itertools
 import time
 import typing

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`service.cluster`, whose join() and recover() also wait until the service runs again."""
 
-from __future__ import annotations
-
 import time
 import typing
 

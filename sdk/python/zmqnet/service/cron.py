@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The schedule of a periodic command that has a cron expression."""
 
-from __future__ import annotations
-
 import datetime
 import zoneinfo
 
@@ -19,13 +17,13 @@ class Cron:
         self._expression = expression
         try:
             self._zone = zoneinfo.ZoneInfo(getattr(timezone, "key", timezone))
-        except (LookupError, ValueError, OSError, TypeError):
+        except LookupError, ValueError, OSError, TypeError:
             text = f'{timezone!r} is not a time zone. Use a name such as "Europe/Berlin"'
             raise ValueError(text) from None
         try:
             if len(expression.split()) != 5:
                 raise cronsim.CronSimError("It must have five fields")
-            if not self.next_us(to_us(datetime.datetime.now(datetime.timezone.utc))):
+            if not self.next_us(to_us(datetime.datetime.now(datetime.UTC))):
                 raise cronsim.CronSimError("It never matches")
         except cronsim.CronSimError as error:
             text = f'{expression!r} is not a cron expression such as "0 3 * * *". {error}'

@@ -5,8 +5,6 @@ The interpreter delivers the exception between two bytecodes. So a call that is 
 example in time.sleep() or on a socket, is interrupted only when that function returns. If a
 command or query does not end even so, the last resort is to end the process."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import math
@@ -19,8 +17,6 @@ import typing
 from .._calls import Outcome
 from .._native import CpuFuse, abort_overdue, raise_in_thread
 from .._threads import Mailbox, Thread, get_ident, new_lock, sleep
-
-T = typing.TypeVar("T")
 
 TICK_SECONDS = 0.05
 DEFERRAL_SECONDS = 1.0  # at most, while the call is inside of `logging`
@@ -74,7 +70,7 @@ class Watchdog:
         self._thread.join()
         self._fuse.close()
 
-    def run(
+    def run[T](
         self,
         seconds: float,
         function: typing.Callable[..., T],

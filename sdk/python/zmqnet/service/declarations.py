@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The types of a service's tables and indexes, as its class declares them."""
 
-from __future__ import annotations
-
 import contextvars
 import typing
 
@@ -11,8 +9,6 @@ from pydantic_core import from_json, to_json
 from . import layout
 from .records import Field, Record
 from .values import MISSING, TEXT_KINDS, Codec, Json, Mismatch, Scope, Tuple, Type
-
-T = typing.TypeVar("T")
 
 ORDERED_KINDS = ("boolean", "integer", "number", "string", "enum", "flags", *TEXT_KINDS)
 NUMBER_KINDS = ("integer", "number", "decimal")
@@ -48,7 +44,7 @@ class Column:
         raise TypeError(FIELDS_ONLY)
 
 
-def descending(field: T) -> T:
+def descending[T](field: T) -> T:
     """In the lambda of an index, this reverses the order of a field, as `-job.priority` does. A
     type checker also accepts it for strings and times."""
     return typing.cast(T, -typing.cast(Column, field))

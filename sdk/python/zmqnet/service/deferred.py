@@ -1,17 +1,15 @@
 # SPDX-License-Identifier: MIT
 """How a command sets timers and enqueues tasks."""
 
-from __future__ import annotations
-
 import datetime
 import typing
 
 from .definition import Signature
-from .methods import CommandMethod, Duration, P, TaskFunction, check_key, running, times_us
+from .methods import CommandMethod, Duration, TaskFunction, check_key, running, times_us
 from .state import Call
 
 
-def set_timer(
+def set_timer[**P](
     key: str | None,
     when: datetime.datetime | Duration,
     command: CommandMethod[typing.Any, P, typing.Any],
@@ -46,7 +44,7 @@ def cancel_timer(key: str) -> bool:
     return running_command("cancel_timer").store.cancel_timer(check_key(key))
 
 
-def enqueue(task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
+def enqueue[**P](task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
     """Stores a task, which starts after the calling command has committed. Returns its Task.id.
 
         zmqnet.enqueue(Shop.send_receipt, order.email)

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The class of a service: its fields, tables, indexes, methods, tasks and migrations."""
 
-from __future__ import annotations
-
 import collections
 import dataclasses
 import hashlib

@@ -12,8 +12,6 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
   4. While a dedicated process is there, only that is eligible.
   5. A process whose release cannot start leaves, if other code can take the replica back."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl
@@ -58,7 +56,7 @@ class Locks:
     def take(self, byte: int) -> bool:
         try:
             self._control(fcntl.F_OFD_SETLK, fcntl.F_WRLCK, byte)
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return False
         return True
 
@@ -262,7 +260,7 @@ class Election:
         """None if it is missing, or torn by a loss of power. Nothing here is needed after that."""
         try:
             return json.loads((self.directory / name).read_bytes())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
 
     def _write(self, name: str, value: Json) -> None:

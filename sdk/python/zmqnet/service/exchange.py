@@ -5,8 +5,6 @@ An import takes many transactions, so the stored schema marks it as unfinished u
 Meanwhile the service runs no calls and no work. The leader checks each line and computes the index
 entries itself, so a client never writes raw records."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import re
@@ -211,7 +209,7 @@ def reading_header() -> typing.Iterator[None]:
     """The types in a header come from outside, so they may have any shape."""
     try:
         yield
-    except (LookupError, TypeError, AttributeError):
+    except LookupError, TypeError, AttributeError:
         raise Mismatch("do not match the export format", 'the "fields" of the schema') from None
 
 
@@ -435,6 +433,6 @@ def parse_key(line: Json) -> str:
 def parse_time(line: Json, member: str) -> int:
     try:
         return layout.to_us(TEXT_KINDS["date-time"].parse(line[member]))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         text = f"must be a time such as 2030-01-01T12:00:00Z, but it is {show(line[member])}"
         raise Mismatch(text, f'"{member}"') from None

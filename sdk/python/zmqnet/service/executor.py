@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs the calls of a service as transactions: docs/reference/service-protocol.md."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import decimal

@@ -5,8 +5,6 @@ Some JSON means one thing in Node.js and another in Python. A field keeps the me
 language that created it, so Python neither reads nor writes such JSON in a field from Node.js.
 The package for Node.js has the opposite rules."""
 
-from __future__ import annotations
-
 import re
 import typing
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The handle of an open service, and its calls with their retries."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
@@ -10,7 +8,7 @@ import time
 import typing
 
 from pydantic_core import to_json
-from typing_extensions import Self
+from typing import Self
 
 from .. import _native as lib
 from .._answers import logger
@@ -28,7 +26,7 @@ from .cluster import ServiceCluster
 from .definition import Definition, Signature
 from .executor import ABORTED, FAILED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
-from .methods import Method, P, QueryMethod, R, S, check_key
+from .methods import Method, QueryMethod, check_key
 from .operators import AsyncOperator, Operator
 from .replica import Hosted, Leadership
 from .retries import PAUSE_SECONDS, is_transient, pause
@@ -162,7 +160,7 @@ class Call:
         return bool(names)
 
 
-class Handle(typing.Generic[S]):
+class Handle[S]:
     """The methods that Service and AsyncService share. A handle may be used from any thread or
     event loop, and in a child process after fork()."""
 
@@ -254,7 +252,7 @@ class Handle(typing.Generic[S]):
         return host.is_ready
 
 
-class Service(Handle[S]):
+class Service[S](Handle[S]):
     """An open service, whose calls block. See open()."""
 
     @property
@@ -268,7 +266,7 @@ class Service(Handle[S]):
         Raises Error if the service was opened with a peers file."""
         return ServiceCluster(self._host)
 
-    def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call[**P, R](self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a command or a query, and return its result.
 
         The call is retried until its timeout, through elections, restarts and takeovers by another
@@ -304,7 +302,7 @@ class Service(Handle[S]):
                 value: R = call.value_of(result)
                 return value
 
-    def watch(
+    def watch[**P, R](
         self, query: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> ServiceWatch[R]:
         """Return an iterator that yields the current result of a query, and then a new result
@@ -395,7 +393,7 @@ class Service(Handle[S]):
         await self.aio.close()
 
 
-class AsyncService(Handle[S]):
+class AsyncService[S](Handle[S]):
     """An open service, for asyncio. See open()."""
 
     @property
@@ -408,7 +406,9 @@ class AsyncService(Handle[S]):
         """The asyncio version of Service.cluster."""
         return ServiceCluster(self._host).aio
 
-    async def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def call[**P, R](
+        self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R:
         """The asyncio version of Service.call(). A command may still run after a cancellation."""
         call, client = self._call(method, args, kwargs), self._hosted.client
         while call.must_wait():
@@ -422,7 +422,7 @@ class AsyncService(Handle[S]):
                 value: R = call.value_of(result)
                 return value
 
-    def watch(
+    def watch[**P, R](
         self, query: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> AsyncServiceWatch[R]:
         """Like Service.watch(), but for `async for`. It needs no thread."""
@@ -502,7 +502,7 @@ class Answers:
         return seconds
 
 
-class ServiceWatch(Answers, typing.Iterator[R]):
+class ServiceWatch[R](Answers, typing.Iterator[R]):
     """The iterator that Service.watch() returns. Only one thread may iterate at a time."""
 
     def __next__(self) -> R:
@@ -515,7 +515,7 @@ class ServiceWatch(Answers, typing.Iterator[R]):
                 return typing.cast(R, self._value_of(result))
 
 
-class AsyncServiceWatch(Answers, typing.AsyncIterator[R]):
+class AsyncServiceWatch[R](Answers, typing.AsyncIterator[R]):
     """The iterator that AsyncService.watch() returns. Only one task may iterate at a time. You can
     continue iterating after a cancellation."""
 

@@ -6,8 +6,6 @@ All calls go through a client, also in the process that is the replica. So their
 the retry tokens that make them count once, outlast any number of takeovers. The client reaches
 that replica through the socket in the data directory, and the other replicas over the network."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib
@@ -17,7 +15,6 @@ import os
 import pathlib
 import queue
 import time
-import typing
 
 from .. import _native as lib
 from .. import _threads, node

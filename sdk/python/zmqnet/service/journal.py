@@ -5,8 +5,6 @@ A search must find the command's own changes, so it first puts and deletes keys 
 that is already running must not notice that. Otherwise a read inside of the loop would change which
 rows the loop visits, and a loop that inserts rows would never end."""
 
-from __future__ import annotations
-
 from .store import Records, SortedKeys, Store
 
 

@@ -2,8 +2,6 @@
 """The keys of a service's records. The package for Node.js uses the same bytes, and they are on
 disk, so they must never change. docs/reference/service-protocol.md specifies them."""
 
-from __future__ import annotations
-
 import datetime
 import decimal
 import typing
@@ -25,7 +23,7 @@ INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])
 
 INVERSION = bytes(range(255, -1, -1))
 MICROSECOND = datetime.timedelta(microseconds=1)
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 KINDS = {type(None): lib.KEY_NULL, int: lib.KEY_NUMBER, bytes: lib.KEY_BYTES, str: lib.KEY_STRING}
 # The kinds of values whose JSON strings do not sort as the values do.
@@ -94,7 +92,7 @@ def encode_stored_key(key: Json, orders: list[str]) -> bytes:
         raise Mismatch(f"must have {len(orders)} parts, but it is {show(key)}")
     try:
         return b"".join(map(encode_part, parts, orders))
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         kinds = ", ".join(filter(None, orders))
         raise Mismatch(f"is {show(key)}, which is not a valid {kinds}") from None
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the class of a service is written with: the decorators, annotations, and context()."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import dataclasses
@@ -18,7 +16,7 @@ import types
 import typing
 import uuid
 
-from typing_extensions import Concatenate, ParamSpec, Self
+from typing import Concatenate, Self
 
 from .. import _native as lib
 from .cron import Cron
@@ -27,11 +25,8 @@ from .values import HALF_PAIR, is_unicode
 if typing.TYPE_CHECKING:
     from .migrations import StoredData
 
-S = typing.TypeVar("S")
-P = ParamSpec("P")
-R = typing.TypeVar("R")
 
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 INTERVAL_MIN = datetime.timedelta(milliseconds=10)
 INTERVAL_MAX = datetime.timedelta(days=3660)
 TASK_TIMEOUT_MAX = datetime.timedelta(days=1)
@@ -75,7 +70,7 @@ class Code(typing.NamedTuple):
     loaded_ns: int  # by the monotonic clock, which all processes of a machine share
 
 
-class Method(typing.Generic[S, P, R]):
+class Method[S, **P, R]:
     """A command or a query of the service class S. On an instance it behaves as the plain method,
     so the methods of a service can call each other."""
 
@@ -91,12 +86,10 @@ class Method(typing.Generic[S, P, R]):
             setattr(owner, "__zmqnet_code__", read_code(owner, self.function.__globals__))
 
     @typing.overload
-    def __get__(self, state: None, owner: type | None = None) -> Self:
-        ...
+    def __get__(self, state: None, owner: type | None = None) -> Self: ...
 
     @typing.overload
-    def __get__(self, state: S, owner: type | None = None) -> typing.Callable[P, R]:
-        ...
+    def __get__(self, state: S, owner: type | None = None) -> typing.Callable[P, R]: ...
 
     def __get__(self, state: object, owner: type | None = None) -> object:
         return self if state is None else types.MethodType(self.function, state)
@@ -105,7 +98,7 @@ class Method(typing.Generic[S, P, R]):
         return self.function.__qualname__
 
 
-class CommandMethod(Method[S, P, R]):
+class CommandMethod[S, **P, R](Method[S, P, R]):
     """A method that is marked with @command or @periodic."""
 
     is_internal = False  #: Only the service's own timers and tasks may call it.
@@ -113,20 +106,20 @@ class CommandMethod(Method[S, P, R]):
     cron: Cron | None = None  #: Of a periodic command that has a cron expression.
 
 
-class QueryMethod(Method[S, P, R]):
+class QueryMethod[S, **P, R](Method[S, P, R]):
     """A method that is marked with @query."""
 
 
 @typing.overload
-def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
-    ...
+def command[S, **P, R](
+    function: typing.Callable[Concatenate[S, P], R],
+) -> CommandMethod[S, P, R]: ...
 
 
 @typing.overload
-def command(
+def command[S, **P, R](
     *, internal: bool = False, since: int | None = None
-) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
-    ...
+) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]: ...
 
 
 def command(
@@ -154,7 +147,7 @@ def command(
     return command_of(function, internal, since)
 
 
-def command_of(
+def command_of[S, **P, R](
     function: typing.Callable[Concatenate[S, P], R], is_internal: bool, since: int | None
 ) -> CommandMethod[S, P, R]:
     if type(is_internal) is not bool:
@@ -165,15 +158,13 @@ def command_of(
 
 
 @typing.overload
-def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]:
-    ...
+def query[S, **P, R](function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]: ...
 
 
 @typing.overload
-def query(
+def query[S, **P, R](
     *, since: int | None = None
-) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], QueryMethod[S, P, R]]:
-    ...
+) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], QueryMethod[S, P, R]]: ...
 
 
 def query(function: typing.Any = None, *, since: int | None = None) -> typing.Any:
@@ -186,7 +177,7 @@ def query(function: typing.Any = None, *, since: int | None = None) -> typing.An
     return QueryMethod(function, since)
 
 
-def periodic(
+def periodic[S, **P, R](
     schedule: Duration | str,
     /,
     *,
@@ -278,13 +269,15 @@ class Task:
         """Returns the same attempt, whose commands carry an idempotency key, such as `id`."""
         return Task(self.id, self.attempt, self._caller.using(key=key))
 
-    def call(self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call[**P, R](
+        self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R:
         """Calls a command or a query of the task's own service, as Service.call() does. The command
         may be internal. Another attempt makes the call again, so the command must tolerate a
         repeat, or the call must have a key. See using()."""
         return typing.cast(R, self._caller.call(method, *args, **kwargs))
 
-    async def call_async(
+    async def call_async[**P, R](
         self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
         """The asyncio version of call(), for an async task."""
@@ -294,7 +287,7 @@ class Task:
 
 
 @dataclasses.dataclass(frozen=True, eq=False, repr=False)
-class TaskFunction(typing.Generic[P]):
+class TaskFunction[**P]:
     """A function that is marked with @task. Pass it to enqueue()."""
 
     function: types.FunctionType
@@ -313,7 +306,7 @@ class TaskFunction(typing.Generic[P]):
             raise TypeError(f"{self} is a task. In a command, write zmqnet.enqueue({self}, ...)")
 
 
-def task(
+def task[**P](
     timeout: Duration = 60,
     *,
     concurrency: int = 10,

@@ -4,8 +4,6 @@
 A customer may skip releases, so a table or a field that a skipped release has added may be missing.
 Each operation here therefore treats a missing table like an empty one."""
 
-from __future__ import annotations
-
 import collections.abc
 import datetime
 import inspect

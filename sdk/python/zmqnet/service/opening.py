@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """open() and open_all(), and how their options and the environment become settings."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import os
@@ -19,7 +17,6 @@ from . import process
 from .definition import Definition
 from .handle import AsyncService, Service
 from .host import Host
-from .methods import S
 from .replica import Hosted, Settings
 
 Options = dict[str, typing.Any]
@@ -49,7 +46,7 @@ class Launcher:
 launcher = Launcher()
 
 
-def open(
+def open[S](
     service: type[S],
     peers: Path | None = None,
     name: str | None = None,
@@ -210,7 +207,7 @@ class Services:
         self._handles: dict[type, Service[typing.Any]] = handles
         self._first = next(iter(self))  # which stands for the replica that all of them share
 
-    def __getitem__(self, service: type[S]) -> Service[S]:
+    def __getitem__[S](self, service: type[S]) -> Service[S]:
         return self._handles[service]
 
     def __iter__(self) -> typing.Iterator[Service[typing.Any]]:
@@ -244,7 +241,7 @@ class AsyncServices:
     def __init__(self, services: Services) -> None:
         self._services = services
 
-    def __getitem__(self, service: type[S]) -> AsyncService[S]:
+    def __getitem__[S](self, service: type[S]) -> AsyncService[S]:
         return self._services[service].aio
 
     def __iter__(self) -> typing.Iterator[AsyncService[typing.Any]]:

@@ -2,8 +2,6 @@
 """The operator's side of a service: its stored work, its clock, and its backups.
 docs/reference/service-protocol.md lists the requests to the core."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import datetime

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What kind of process this is. Not every process that opens a service should run its replica."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

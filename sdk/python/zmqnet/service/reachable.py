@@ -5,8 +5,6 @@ A command may change a row for as long as it refers to any object in that row. L
 not support weak references, so this module reads the reference counts instead. A reference that it
 cannot explain only causes the row to be kept."""
 
-from __future__ import annotations
-
 import datetime
 import enum
 import gc

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The codecs of classes with named fields."""
 
-from __future__ import annotations
-
 import functools
 import typing
 
@@ -127,9 +125,11 @@ class Record(Codec):
             return type(value) is self.cls
         # All TypedDicts have the same class, so their keys and tags must tell them apart.
         return value.keys() <= self.fields.keys() and all(
-            not field.is_required
-            if name not in value
-            else (field.key, field.codec) not in self._tags or field.codec.holds(value[name])
+            (
+                not field.is_required
+                if name not in value
+                else (field.key, field.codec) not in self._tags or field.codec.holds(value[name])
+            )
             for name, field in self.fields.items()
         )
 

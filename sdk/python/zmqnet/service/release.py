@@ -3,8 +3,6 @@
 
 The core decides when each of them runs. They do only what needs the types of the class, or JSON."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import itertools
@@ -15,7 +13,7 @@ from pydantic_core import to_json
 
 from .. import _native as lib
 from .._answers import logger
-from .._threads import SimpleQueue, get_within
+from .._threads import Mailbox
 from ..results import CODE_MAX, Refused
 from . import foreign, layout
 from .audit import Audit, describe_remains
@@ -229,13 +227,13 @@ def run_until_cancelled(function: typing.Callable[[], bytes], store: Store) -> b
         store.borrow()
         return function()
 
-    job, ended, pool = Interruptible(borrow_and_run), SimpleQueue(), Pool(may_wait=False)
+    job, ended, pool = Interruptible(borrow_and_run), Mailbox(), Pool(may_wait=False)
     try:
         store.lend()
         pool.start(job, lambda: ended.put(None))
         while not job.outcome and not store.is_cancelled():
             with contextlib.suppress(queue.Empty):
-                get_within(ended, TICK_SECONDS)
+                ended.get_in_thread(TICK_SECONDS)
         outcome = job.outcome
     finally:
         store.take_back()

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The replica of one or more services, from its start in this process to its stop."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """sql() and export(). They run the command `zmqnet`, because only the command contains SQLite."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import datetime

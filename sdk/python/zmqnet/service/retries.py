@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """When a call of a service is tried again."""
 
-from __future__ import annotations
-
 import contextlib
 import queue
 

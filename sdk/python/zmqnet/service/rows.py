@@ -4,8 +4,6 @@
 Only the commit encodes, checks and writes rows. Before that, a search updates only the keys that it
 is about to read (see Rows.sync()). So a read cannot change what the command commits."""
 
-from __future__ import annotations
-
 import functools
 import operator
 import typing
@@ -290,7 +288,7 @@ class Rows:
             if self.txn.changed_text(self.type.row, row.value, row.stored, False) is not None:
                 row.was_changed = True
                 return False
-        except (Mismatch, RecursionError):  # the command may still correct the row
+        except Mismatch, RecursionError:  # the command may still correct the row
             return False
         ids, known = reachable.private_ids([row.value], self.txn.extras), observers.get() or {}
         for id_ in ids or ():

@@ -10,8 +10,6 @@ A type is a list of branches, one for each member of a union. A branch is {"kind
 was not there from the beginning is marked as "added". A release may lack those, and then fails only
 the calls that meet such a value. docs/reference/service-protocol.md has the details."""
 
-from __future__ import annotations
-
 import json
 import typing
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`self` of a command or a query, and its commit."""
 
-from __future__ import annotations
-
 import typing
 
 from .._answers import logger

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The record store during one transaction: an ordered map from bytes to bytes."""
 
-from __future__ import annotations
-
 import bisect
 import typing
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Tables, their indexes, and ranges of both."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import enum
@@ -15,17 +13,12 @@ from .rows import Row, Rows
 from .transaction import NotYet
 from .values import MISSING, TEXT_KINDS, Mismatch, show
 
-K = typing.TypeVar("K")
-V = typing.TypeVar("V")
-T = typing.TypeVar("T")
-
 BAD_CURSOR = 400
 OTHER_KIND_OF_TIME = {layout.INSTANT: layout.LOCAL_TIME, layout.LOCAL_TIME: layout.INSTANT}
 
 
 class Comparable(typing.Protocol):
-    def __lt__(self, other: typing.Any, /) -> bool:
-        ...
+    def __lt__(self, other: typing.Any, /) -> bool: ...
 
 
 # This is any value of a key except None, so that a type checker rejects an optional bound.
@@ -77,7 +70,7 @@ class Span:
             return self
         try:
             key = self.base + TEXT_KINDS["bytes"].parse(cursor)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise Refused(BAD_CURSOR, f"{show(cursor)} is not a cursor from page()") from None
         if self.reverse:
             return dataclasses.replace(self, high=max(self.low, min(self.high, key)))
@@ -104,7 +97,7 @@ def other_kind_of_time(encoded: bytes, part: Part) -> bytes | None:
     return other and other.translate(layout.INVERSION)
 
 
-class View(typing.Generic[T]):
+class View[T]:
     """Rows, keys or items in sorted order. It reads them only as you iterate. len() counts them
     without reading them. A loop visits the rows that were selected when it began, except for those
     that it has since deleted or moved out of the range."""
@@ -147,7 +140,7 @@ class View(typing.Generic[T]):
         return items, None
 
 
-class Range(View[V], typing.Generic[K, V]):
+class Range[K, V](View[V]):
     """The rows that range() has selected."""
 
     def __init__(self, span: Span) -> None:
@@ -166,7 +159,7 @@ class Range(View[V], typing.Generic[K, V]):
         return View(self._span, lambda row: (rows.key_of(row), rows.value_of(row)))
 
 
-class Sorted(typing.Generic[K, V]):
+class Sorted[K, V]:
     """What a Table and an Index have in common."""
 
     def range(
@@ -259,7 +252,7 @@ UNBOUND = (
 )
 
 
-class Table(Sorted[K, V], typing.MutableMapping[K, V]):
+class Table[K, V](Sorted[K, V], typing.MutableMapping[K, V]):
     """A mapping that is sorted by key, and stores each row as a record of its own. So the cost of a
     call depends only on the rows that it uses. Declare it with table().
 
@@ -329,7 +322,7 @@ def table() -> typing.Any:
     return dataclasses.field(default_factory=Table, repr=False, compare=False)
 
 
-class Index(Sorted[K, V]):
+class Index[K, V](Sorted[K, V]):
     """The rows of a table, sorted by some of their fields. Rows that are equal in those fields are
     sorted by their keys. Declare it with index()."""
 
@@ -342,7 +335,7 @@ class Index(Sorted[K, V]):
         raise RuntimeError(UNBOUND)
 
 
-class BoundIndex(Index[K, V]):
+class BoundIndex[K, V](Index[K, V]):
     def __init__(self, type_: IndexType, rows: Rows) -> None:
         self._type = type_
         self._rows = rows
@@ -362,7 +355,7 @@ class BoundIndex(Index[K, V]):
         return self._rows, self._type, stored.prefix
 
 
-def index(
+def index[K, V](
     table: Table[K, V], key: typing.Callable[[V], object], *, unique: bool = False
 ) -> Index[K, V]:
     """Declares an index in the class of a service:

@@ -2,8 +2,6 @@
 """Runs the attempts of tasks as the core orders it, outside of any transaction. Each attempt has a
 thread of a pool. For an async function, that thread only waits for an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """zmqnet.testing.Sandbox."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import copy
@@ -21,16 +19,14 @@ from .definition import Definition
 from .executor import ABORTED, FAILED, Executor, Reply, capture_context
 from .handle import Failed, body_of, signature_of
 from .layout import time_of, to_us
-from .methods import Duration, Method, P, R, S, Stamp, check_key, duration_us
+from .methods import Duration, Method, Stamp, check_key, duration_us
 from .operators import describe
 from .release import Release, Report
 from .store import Store, stored_items
 from .tasks import Abandoned, Order, invoke, report_of
 from .values import Json, Scope
 
-N = typing.TypeVar("N")
-
-START = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
+START = datetime.datetime(2030, 1, 1, tzinfo=datetime.UTC)
 TIME_MAX_US = 2**53 - 1
 
 
@@ -63,7 +59,7 @@ class Callbacks:
             raise error
 
 
-class Sandbox(typing.Generic[S]):
+class Sandbox[S]:
     """Runs a service in the calling thread, for a unit test. Arguments, records and results go
     through the same encoding and checks as in production, but there is no disk and no port.
 
@@ -113,7 +109,7 @@ class Sandbox(typing.Generic[S]):
         call, args, state, due, failures and error. The state is "pending" or "suspended"."""
         return list(map(describe, stored_items(self._world.read())))
 
-    def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call[**P, R](self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Runs a command or a query, as Service.call() does. If the method raises an unexpected
         exception, that exception is the `__cause__` of Failed."""
         __tracebackhide__ = True  # pytest shows the caller's line
@@ -129,7 +125,7 @@ class Sandbox(typing.Generic[S]):
         other._key = check_key(key)
         return other
 
-    def upgrade(self, service: type[N]) -> Sandbox[N]:
+    def upgrade[N](self, service: type[N]) -> Sandbox[N]:
         """Deploys another class on the same data, and returns its sandbox. This builds its indexes
         and runs its migrations. Pass an earlier class to test a rollback.
 
@@ -146,7 +142,7 @@ class Sandbox(typing.Generic[S]):
             file.writelines(line + b"\n" for line in exchange.lines_of(self._world.read()))
 
     @staticmethod
-    def _on(world: lib.World, service: type[N], via: Json = None) -> Sandbox[N]:
+    def _on[N](world: lib.World, service: type[N], via: Json = None) -> Sandbox[N]:
         sandbox: Sandbox[N] = Sandbox.__new__(Sandbox)
         sandbox._start(service, world, via)
         return sandbox

@@ -5,8 +5,6 @@ A record is decoded when the call first uses it. A command keeps the decoded obj
 change them in place. At its end it encodes them again, and writes those that have changed. No
 object outlives its call, so a failed command and a query cannot leave anything behind."""
 
-from __future__ import annotations
-
 import typing
 
 from pydantic_core import from_json
@@ -17,7 +15,7 @@ from .catalog import Catalog, StoredIndex
 from .reachable import have_one_owner
 from .records import Record
 from .store import Store
-from .values import Codec, Json, Mismatch, Scope, Union, Violation, from_text
+from .values import Codec, Json, Scope, Union, Violation, from_text
 
 
 class NotYet(Exception):

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """rehearse() and check_upgrades(), which try a release on copies of older data."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import itertools

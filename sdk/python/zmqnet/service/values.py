@@ -8,8 +8,6 @@ that it does not know.
 encode() and decode() define what a codec does. To convert from or to text, use `plan`, which does
 the same in C for the common types, and calls those methods for everything else."""
 
-from __future__ import annotations
-
 import base64
 import collections
 import contextlib
@@ -292,7 +290,7 @@ class TextKind(typing.NamedTuple):
 
 
 def format_time(time: datetime.datetime | datetime.time) -> str:
-    if time.tzinfo and time.tzinfo is not datetime.timezone.utc:
+    if time.tzinfo and time.tzinfo is not datetime.UTC:
         offset = time.tzinfo.utcoffset(None)
         # fromisoformat() takes an offset of less than a second for UTC.
         is_offset = offset is not None and not offset.microseconds
@@ -377,7 +375,7 @@ class Text(Codec):
         if type(json) is str:
             try:
                 return self._parse(json)
-            except (ValueError, ArithmeticError):
+            except ValueError, ArithmeticError:
                 pass
         raise wrong_class(json, f"a {self.name} in a string")
 

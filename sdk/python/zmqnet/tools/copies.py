@@ -2,8 +2,6 @@
 """A copy of a service's state in this process. It comes from a backup, so it is consistent, and
 reading it puts no load on the replicas."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile
@@ -14,8 +12,6 @@ from .. import _native as lib
 from ..service.backups import read_backup
 from .target import Target
 
-T = typing.TypeVar("T")
-
 PROGRESS_SECONDS = 2.0
 
 
@@ -23,7 +19,7 @@ def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def progress(items: typing.Iterable[T], what: str, total: int = 0) -> typing.Iterator[T]:
+def progress[T](items: typing.Iterable[T], what: str, total: int = 0) -> typing.Iterator[T]:
     """`what` has a place for the number, as in "read {} records"."""
     report_at = time.monotonic() + PROGRESS_SECONDS
     for done_n, item in enumerate(items):

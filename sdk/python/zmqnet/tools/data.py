@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The subcommands export, import, shell and rehearse: docs/guides/service-data.md."""
 
-from __future__ import annotations
-
 import argparse
 import code
 import contextlib

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`python -m zmqnet serve app:Shop`: the replica of a service, in a process of its own."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import signal

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The service that a subcommand names: its class, and its running replicas."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import dataclasses
