@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """Hands a message to a replica and prints the outcome at each replica; see README.md.
 
@@ -7,6 +7,7 @@
 The replica has 2 s for the receipt. The client waits a little longer, so a late receipt still
 arrives. Exit codes: 0 all replicas ran the message, 4 not all, 5 unknown, 1 another error.
 """
+
 import os
 import secrets
 import sys

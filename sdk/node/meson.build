@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: MIT
 # zmqnet.node: the Node-API module of the package for Node.js, with the library inside.
 
-node = find_program('node', required: get_option('node'))
+node = find_program('node', version: '>=26', required: get_option('node'))
 if not node.found()
   subdir_done()
 endif
 node_path = run_command(node, '-p', 'process.execPath', check: true).stdout().strip()
 node_include = fs.parent(fs.parent(node_path)) / 'include/node'
 if not fs.exists(node_include / 'node_api.h')
-  assert(not get_option('node'), f'there is no @node_include@/node_api.h: install libnode-dev')
+  assert(not get_option('node'), f'there is no @node_include@/node_api.h: install the headers of Node.js')
   subdir_done()
 endif
 

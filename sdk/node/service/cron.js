@@ -51,7 +51,7 @@ export class Schedule {
 
     /* Each round searches a stretch of time in which the offset is constant. */
     #nextByClock(after) {
-        for (let from = after; from < Infinity; ) {
+        for (let from = after; from < Infinity;) {
             const offset = this.#offsetAt(from + 1);
             const instant = this.#match(from + offset) - offset;
             let end = from + DAY_MS;

@@ -232,9 +232,9 @@ export class Executor {
             code,
             changed > version
                 ? `the meaning of ${name} has changed in version ${changed}, but the call has ` +
-                  `version ${version || 1}. Upgrade the caller`
+                      `version ${version || 1}. Upgrade the caller`
                 : `the caller means ${name} as it is since version ${since}, but the data has ` +
-                  `version ${ownVersion}. Try again when the service has been upgraded`,
+                      `version ${ownVersion}. Try again when the service has been upgraded`,
         );
     }
 

@@ -17,7 +17,7 @@ const isFromPython = ({ type: [branch], origin }) =>
 
 /* Every value in parsed JSON, including the whole. */
 function* walk(json) {
-    for (const pending = [json]; pending.length > 0; ) {
+    for (const pending = [json]; pending.length > 0;) {
         const item = pending.pop();
         yield item;
         if (typeof item === "object" && item !== null)

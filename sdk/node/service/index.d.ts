@@ -558,8 +558,7 @@ export interface Sorted<K, Row, Parts> {
 
 /** A {@link Table} in a query. */
 export interface ReadonlyTable<K, Row>
-    extends Sorted<K, Row, [K] extends [readonly unknown[]] ? K : [K]>,
-        Iterable<[K, Row]> {
+    extends Sorted<K, Row, [K] extends [readonly unknown[]] ? K : [K]>, Iterable<[K, Row]> {
     readonly size: number;
     get(key: K): Row | undefined;
     has(key: K): boolean;
@@ -779,8 +778,10 @@ export interface Leading extends Pick<Leadership, "signal"> {
 }
 
 /** The built-in members of a {@link Service}. Commands and queries cannot use these names. */
-export interface ServiceBase<Commands extends Methods, Queries extends Methods>
-    extends Caller<Commands, Queries> {
+export interface ServiceBase<Commands extends Methods, Queries extends Methods> extends Caller<
+    Commands,
+    Queries
+> {
     /** Whether this process currently runs the replica. */
     readonly isReplica: boolean;
     /** The client through which this handle makes its calls. Use it for `backup()` and

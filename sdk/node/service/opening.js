@@ -63,8 +63,6 @@ const OF_EACH = [
 export const TOOL = "ZMQNET_IN_TOOL";
 const TIMEOUT_MS = 10000;
 const RUN_TIMEOUT_MS = 10000;
-/* Before 18.18 and 20.4, Node.js has no name for it. */
-const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
 
 /* The replica may start here long after the program has changed its directory. */
 const absolute = (path) => path && resolve(path);
@@ -165,7 +163,7 @@ export async function start(definitions, options) {
             host.health(service.program, checkOptions(given, ["timeout"]).timeout),
         whileLeading: (task) => host.whileLeading(service.program, task),
         close: () => host.close(),
-        [ASYNC_DISPOSE]: () => host.close(),
+        [Symbol.asyncDispose]: () => host.close(),
     }));
 }
 

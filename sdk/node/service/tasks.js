@@ -72,7 +72,7 @@ export class Runner {
     wake() {
         if (this.#isYielding) return;
         const end = performance.now() + STARTING_MS;
-        for (let order; (order = addon.takeOrder(...this.log)); ) {
+        for (let order; (order = addon.takeOrder(...this.log));) {
             if (order.kind === START) this.#run(order);
             else this.#abort(order.number, order.kind === TIME_OUT);
             if (performance.now() > end) return this.#yield();

@@ -131,7 +131,7 @@ export class Sandbox {
         const endUs = Math.min(world.timeUs + Math.ceil(1000 * ms), Number.MAX_SAFE_INTEGER);
         world.isAdvancing = true;
         try {
-            for (let event; (event = this.#core.advance(endUs)); ) {
+            for (let event; (event = this.#core.advance(endUs));) {
                 if (event.order) yield* this.#attempt(event.order, ignoreFailures);
                 else if (!event.isOfTimer) throw failed(event.text);
                 else if (!ignoreFailures) throw failed(event.text, this.#lastError);

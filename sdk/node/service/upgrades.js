@@ -58,8 +58,10 @@ function* problemsOf(world, definition) {
 function* unknownProblems(paths, definition, unused = []) {
     for (const path of paths.map((path) => `${definition.name}.${path}`))
         if (!unused.includes(path))
-            yield `${path} is stored, but unknown. If it was renamed, use \`storedAs\`. ` +
-                "Otherwise delete it in a migration, or list it in `unused`";
+            yield (
+                `${path} is stored, but unknown. If it was renamed, use \`storedAs\`. ` +
+                "Otherwise delete it in a migration, or list it in `unused`"
+            );
 }
 
 const lacking = (definition, names) => names.filter((name) => !own(definition.described, name));
@@ -201,9 +203,11 @@ function* problemsByWayOf(other, saved, definition) {
         for (const change of changedDefaults(other.schema.fields, definition.described)) {
             const record = findAbsent(saved.world.store, change);
             if (record)
-                yield `the default of ${pathOf(change)} is ${change.before} in ${other.file}, ` +
+                yield (
+                    `the default of ${pathOf(change)} is ${change.before} in ${other.file}, ` +
                     `but ${change.after} now, so the value of ${record} depends on whether that ` +
-                    "release was skipped. Keep the old default, or store the value in a migration";
+                    "release was skipped. Keep the old default, or store the value in a migration"
+                );
         }
         return;
     }

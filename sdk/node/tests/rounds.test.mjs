@@ -22,7 +22,7 @@ const BURSTS_MAX = 500;
 const all = (call) => Promise.all(Array.from({ length: CALLS }, (_, i) => call(i)));
 
 function spin(ms) {
-    for (const end = performance.now() + ms; performance.now() < end; );
+    for (const end = performance.now() + ms; performance.now() < end;);
 }
 
 /** Calls `step` in each turn of the event loop, until the result is called. */

@@ -166,7 +166,7 @@ test("a command that searches for its own changes takes linear work", () => {
     const { is } = Object;
     Object.is = (a, b) => (reads++, is(a, b));
     command(box, (s) => {
-        for (let row; (row = s.byN.all().gte(100).first()); ) row.n -= 100;
+        for (let row; (row = s.byN.all().gte(100).first());) row.n -= 100;
     });
     Object.is = is;
     assert.ok(reads > 3000 && reads < 100 * 3000, `${reads}`);

@@ -98,7 +98,7 @@ test("a service without any setup serves commands, queries and watches", async (
     const open_ = s.watch.left(tea);
     await open_.next();
     const last = open_.next();
-    await s[Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose")]();
+    await s[Symbol.asyncDispose]();
     assert.ok((await last).done);
     await assert.rejects(s.left(tea), { kind: "ECLOSED" });
 

@@ -297,7 +297,7 @@ test("a migration converts the stored work of a function whose meaning has chang
     );
     const box = old.upgrade(
         next((data) => {
-            toCents(data), toSend(data);
+            (toCents(data), toSend(data));
             setTimer(null, 2000, "refund", { amount: 7 });
         }),
     );

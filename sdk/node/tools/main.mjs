@@ -39,7 +39,7 @@ function unopened({ commands, queries }) {
     return Object.assign(handle, {
         whileLeading: ignore,
         close: ignore,
-        [Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose")]: ignore,
+        [Symbol.asyncDispose]: ignore,
     });
 }
 

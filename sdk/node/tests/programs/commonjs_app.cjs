@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Uses the CommonJS copy, as require("zmqnet") does before Node.js 20.19. Its migration works only
+// Uses the CommonJS copy, as require("zmqnet") does under Jest. Its migration works only
 // with the tools of that copy.
 
 const { open, service, setTimer } = require("./node_modules/zmqnet/cjs/index.js");

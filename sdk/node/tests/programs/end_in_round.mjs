@@ -13,7 +13,7 @@ const [how, where] = process.argv.slice(2);
 const ENDS = {
     exit: () => process.exit(7),
     terminate() {
-        for (parentPort.postMessage("now"); ; );
+        for (parentPort.postMessage("now"); ;);
     },
 };
 let inRound = 0;

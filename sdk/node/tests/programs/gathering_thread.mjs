@@ -7,4 +7,4 @@ import { client } from "../support/replicas.mjs";
 const outside = client();
 for (let i = 0; i < 10; i++) outside.append("x");
 
-for (parentPort.postMessage("now"); ; );
+for (parentPort.postMessage("now"); ;);

@@ -13,7 +13,7 @@ const replica = alpha(logged()),
     outside = client();
 const [caller, method] = process.argv.slice(2);
 const call = (...options) => ({ replica, outside })[caller][method]("x", ...options);
-serve(replica), serve(bravo);
+(serve(replica), serve(bravo));
 await until(() => call().catch(() => false));
 const threads = () => fs.readdirSync("/proc/self/task").length,
     before = threads();

@@ -7,7 +7,7 @@ import { alpha, state } from "../support/replicas.mjs";
 await alpha({
     state: state({
         query() {
-            for (parentPort.postMessage("now"); ; );
+            for (parentPort.postMessage("now"); ;);
         },
     }),
 }).barrier();

@@ -6,7 +6,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { alpha, state } from "../support/replicas.mjs";
 
 const block = (where) => {
-    if (where === workerData) for (parentPort.postMessage("now"); ; );
+    if (where === workerData) for (parentPort.postMessage("now"); ;);
 };
 const replica = alpha({
     state: state({
@@ -24,6 +24,6 @@ if (workerData === "busy")
             for (;;) await replica.append("x");
         })();
 await replica.append("x");
-if (workerData === "closing") replica.close(), block("closing");
-if (workerData === "exit") parentPort.postMessage("now"), process.exit();
+if (workerData === "closing") (replica.close(), block("closing"));
+if (workerData === "exit") (parentPort.postMessage("now"), process.exit());
 parentPort.postMessage("now");
