@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """zmqnet between regions, on emulated links, beside plain TCP on the same links."""
+
 import collections
 import contextlib
 import json

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Starts each system that `make bench` compares, and puts the system under load."""
+
 import collections
 import functools
 import json
@@ -209,7 +210,7 @@ class Mesh:
             return json.loads(done.stdout.splitlines()[-1])
         except subprocess.TimeoutExpired:
             raise Failed("the clients did not end") from None
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             raise Failed(f"the clients ended with {done.returncode}: {done.stderr[:300]}") from None
 
     def cores_taken(self, seconds):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Starts the replicated logs that `make bench` compares, and ends leaders to measure the pause of writes."""
+
 import collections
 import contextlib
 import functools
@@ -103,7 +104,7 @@ def missing(log):
     if log == "etcd" and not (
         shutil.which("go") and (GOPATH / "src/go.etcd.io/etcd/clientv3").exists()
     ):
-        return "not measured: apt-get install golang-go golang-etcd-server-dev"
+        return "not measured: install Go, and the package golang-etcd-server-dev"
     if log == "dragonboat" and not _build_go("log_dragonboat", "."):
         return "not measured: bench/log/others/log_dragonboat did not build; it needs Go, and fetches modules"
     if log in (NATS, NATS_UNSYNCED) and not _build_go("log_nats", ".", "tool"):
@@ -642,9 +643,10 @@ def _make_stream(address):
     stream = json.dumps({"name": "log", "subjects": ["log"], "num_replicas": 3, "storage": "file"})
     request = f"SUB made 1\r\nPUB $JS.API.STREAM.CREATE.log made {len(stream)}\r\n{stream}\r\n"
     try:
-        with socket.create_connection(
-            address.split(":"), timeout=1
-        ) as connection, connection.makefile("r") as lines:
+        with (
+            socket.create_connection(address.split(":"), timeout=1) as connection,
+            connection.makefile("r") as lines,
+        ):
             connection.sendall(("CONNECT {}\r\n" + request).encode())
             made = next(json.loads(line) for line in lines if line.startswith('{"type"'))
     except OSError:

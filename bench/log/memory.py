@@ -3,6 +3,7 @@
 
 usage: PYTHONPATH=tests .venv/bin/python bench/log/memory.py [BURST]...
 """
+
 import sys
 import time
 

@@ -3,6 +3,7 @@
 
 Times are seconds of the monotonic clock, which all processes share. An interval is (begin, end).
 """
+
 import concurrent.futures
 import contextlib
 import multiprocessing

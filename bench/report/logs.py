@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the replicated log."""
+
 from bench.log.logs import (
     BOTTLENECKS,
     BUSY_OPEN,

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the mesh."""
+
 from bench.report import plot
 from bench.report.pages import MIB, Report, ahead, extremes, lead, median, number, ratios, table
 from bench.systems import KEYED_LOAD, LOADS, PATTERNS, SYSTEMS

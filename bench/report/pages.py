@@ -6,6 +6,7 @@ The tables go between the comments with the part's name. The goals of all parts 
 A figure is the median of the rounds. A ratio is the median of the ratios within the rounds, because
 both sides of such a ratio had the same minute of the machine.
 """
+
 import collections
 import json
 import re

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Draws bars and curves in SVG."""
+
 import collections
 import math
 

@@ -7,6 +7,7 @@
 Each worker submits a job, claims the most urgent job, and completes it. Those are three durable transactions.
 Afterwards, each worker reads one job after the other by its id.
 """
+
 import asyncio
 import contextlib
 import itertools

@@ -80,7 +80,7 @@ function raw(peers, dataDir, name) {
 async function busy(peers, dataDir, name) {
     const call = await typed(peers, dataDir, name);
     const server = createServer((request, response) => {
-        for (const end = performance.now() + PAGE_MS; performance.now() < end; );
+        for (const end = performance.now() + PAGE_MS; performance.now() < end;);
         response.writeHead(204).end();
     });
     await once(server.listen(0, "127.0.0.1"), "listening");

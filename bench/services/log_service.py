@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """A service in Python beside a State by hand that does the same. Each run prints a line of JSON.
 
-    log_service.py typed|raw PEERS DIR NAME                  a replica
-    log_service.py typed|raw PEERS DIR NAME OPEN SECONDS     also makes calls, through a client of its own; NAME "": only that
-    log_service.py busy PEERS DIR NAME                       a replica of the typed service, beside a busy web server
-    log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
-    log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
+log_service.py typed|raw PEERS DIR NAME                  a replica
+log_service.py typed|raw PEERS DIR NAME OPEN SECONDS     also makes calls, through a client of its own; NAME "": only that
+log_service.py busy PEERS DIR NAME                       a replica of the typed service, beside a busy web server
+log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
+log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
 """
+
 import asyncio
 import contextlib
 import json

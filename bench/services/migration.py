@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """Measures a migration of a service in Python at a sole replica: its time, its pause and its memory.
 

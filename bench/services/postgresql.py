@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs PostgreSQL with the durability of a log of three members: a commit waits for the disks of two of three servers."""
+
 import contextlib
 import importlib.util
 import os

@@ -4,6 +4,7 @@
 C and JavaScript are scanned as tokens, before preprocessing. That needs no build, and covers the
 bodies of macros and both branches of an #if.
 """
+
 import ast
 import re
 

@@ -161,8 +161,7 @@ MISTAKES = {  # what a user would have seen: the language, what is said now (out
     "entries twice, a lost reply, an empty snapshot": (
         python,
         "ReplyLost.*been used.*been used.*1 MiB.*written nothing",
-        PREAMBLE
-        + """
+        PREAMBLE + """
 with alpha(state=(used := state(apply=lambda s, e: bytes(2 << 20), save=lambda s: lambda file: "data"))) as replica:
     say(client.append, "x"), os.system(sys.argv[1])
 say(replica.start), say(alpha(state=used).start)""",
@@ -175,8 +174,7 @@ say(replica.start), say(alpha(state=used).start)""",
     "a handler is dead after a refusal, which cannot be pickled": (
         python,
         "Refused no..Refused no",
-        PREAMBLE
-        + """
+        PREAMBLE + """
 def refuse(*_):
     raise pickle.loads(pickle.dumps(zmqnet.Refused(404, ValueError("no" + chr(0xd800)))))
 with alpha(state=state(apply=refuse)) as replica:
@@ -195,8 +193,7 @@ with alpha(state=state(apply=refuse)) as replica:
     "a child hangs, a replica cannot stop itself": (
         python,
         r"Use a Client in the child\n0\n.*None(?!.*Traceback)",
-        PREAMBLE
-        + """
+        PREAMBLE + """
 with alpha(state=state(apply=lambda s, e: replica.close())) as replica:
     if os.fork() == 0:
         sys.exit(say(replica.append, "x"))
@@ -207,8 +204,7 @@ with alpha() as replica:
     "an async handler keeps the port": (
         python,
         "^1.None",
-        PREAMBLE
-        + """
+        PREAMBLE + """
 async def main():
     replica, began = alpha(), asyncio.Event()
     @replica.handler
@@ -273,9 +269,7 @@ def test_a_job_of_the_leader_can_be_terminated(start):
 
 
 def test_a_replica_restarts_beside_the_workers_of_its_predecessor():
-    program = (
-        PREAMBLE
-        + """
+    program = PREAMBLE + """
 with alpha(state=state(), http=sys.argv[1]) as replica:
     replica.append("x", timeout=20)
     if os.fork() == 0:
@@ -283,7 +277,6 @@ with alpha(state=state(), http=sys.argv[1]) as replica:
     os.read(0, 1)
     os._exit(0)
 """
-    )
     address = f"127.0.0.1:{ports.take(1)[0]}"
     with Mesh(1, run=0) as mesh, contextlib.ExitStack() as workers:
         for _ in range(2):
@@ -636,8 +629,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[
     [
         (
             python,
-            PREAMBLE
-            + """
+            PREAMBLE + """
 with alpha(state=state(apply=lambda s, e: "done"), log="jobs") as replica:
     replica.handler(lambda message: None)
     for log in "jobs", None, "other":
@@ -666,8 +658,7 @@ def test_a_log_has_a_name(start, program):
     [
         (
             python,
-            PREAMBLE
-            + """
+            PREAMBLE + """
 with alpha(state=state()):
     if sys.argv[1] == "append":
         client.append("x")""",
@@ -700,12 +691,9 @@ with alpha(state=state(), data_dir="copy", restore="backup", restore_as_copy=Tru
 
 @pytest.mark.parametrize("language", [python, node])
 def test_a_staging_copy_that_meets_its_original_refuses_calls(language):
-    original = (
-        PREAMBLE
-        + """
+    original = PREAMBLE + """
 with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[1]):
     sys.stdin.read()"""
-    )
     with Mesh(run=0) as mesh:
 
         def start_original(names):
@@ -760,8 +748,7 @@ def test_node_retries_with_the_retry_token():
     with Mesh(1, run=0) as mesh:
         alpha = python(
             mesh,
-            PREAMBLE
-            + """
+            PREAMBLE + """
 import threading
 applied = []
 def apply(_, entry):

@@ -31,7 +31,7 @@ pytestmark = pytest.mark.limit(120)
 from zmqnet.service import exchange  # noqa: E402
 from zmqnet.tools import copies  # noqa: E402
 
-UTC = dt.timezone.utc
+UTC = dt.UTC
 PATH = f"{env.ZMQNET.parent}{os.pathsep}{os.environ['PATH']}"
 
 
@@ -253,9 +253,7 @@ def test_every_type_has_a_column_and_its_exact_json(caplog):
     [row] = zmqnet.sql("backup", "SELECT * FROM cells")
     assert {name: repr(row[name]) for name in CELLS} == {n: repr(c[2]) for n, c in CELLS.items()}
     assert (row["_key1"], row["_key2"]) == ("2030-01-01 10:00:00", b"\0")
-    assert (
-        json.loads(row["_json"])["huge"] == 2**70 + 1 and "cells.huge is rounded" in caplog.text
-    )
+    assert json.loads(row["_json"])["huge"] == 2**70 + 1 and "cells.huge is rounded" in caplog.text
     assert rows("backup", "SELECT detail FROM payments") == [("1.50",), (1.5,)]
     assert rows("backup", "SELECT _key, _value FROM rates") == [(10, 0.19)]
     assert rows("backup", "SELECT _key_json, _value FROM anything") == [

@@ -30,9 +30,7 @@ class Register(Sum):
         self.value = file.read()
 state = Register()
 """
-AT_ALPHA = (
-    REGISTER
-    + """
+AT_ALPHA = REGISTER + """
 alpha = replica(state=state)
 alpha.start()
 node = alpha if "replica" in sys.argv else client
@@ -47,7 +45,6 @@ def held(function, *args):
     until(lambda: state.runs > runs)
     return future
 """
-)
 at_both = pytest.mark.parametrize("node", ["client", "replica"])
 
 
@@ -140,10 +137,7 @@ assert isinstance(raised(next, zmqnet.Client("peers.json").watch("", timeout=0.0
 
 
 def test_a_python_watch_survives_a_fork_and_does_not_block_exit():
-    assert (
-        "Traceback"
-        not in in_python(
-            """
+    assert "Traceback" not in in_python("""
 watch, own = begun(), begun(alpha)
 if (pid := os.fork()) == 0:
     assert "fork" in str(raised(next, own))
@@ -151,9 +145,7 @@ if (pid := os.fork()) == 0:
 alpha.append("1")
 assert os.waitpid(pid, 0)[1] == 0 and next(watch).reply == next(own).reply == b"1"
 for each in watch, own:
-    held(threading.Thread(target=list, args=[each], daemon=True).start)"""
-        ).err.text()
-    )
+    held(threading.Thread(target=list, args=[each], daemon=True).start)""").err.text()
 
 
 @at_both
@@ -213,9 +205,7 @@ asyncio.run(main())""",
 
 
 def test_watches_wait_and_end_under_gevent():
-    assert "Traceback" not in test_python.under_gevent(
-        AT_ALPHA
-        + """
+    assert "Traceback" not in test_python.under_gevent(AT_ALPHA + """
 watches = [begun() for _ in range(50)]
 with gevent.Timeout(0.01, False):
     next(watches[0])
@@ -224,8 +214,7 @@ client.read(""), killed.kill(), watches[-1].close()
 assert closed.get() is None
 client.append("1")
 assert {greenlet.get().reply for greenlet in others} == {b"1"}
-alpha.stop()"""
-    )
+alpha.stop()""")
 
 
 # ---- Node.js ----
@@ -266,15 +255,11 @@ def test_thousands_of_node_watches_hold_up_no_call(node):
 
 # ---- outages ----
 
-SERVICE = (
-    test_python.PREAMBLE
-    + REGISTER
-    + """
+SERVICE = test_python.PREAMBLE + REGISTER + """
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 with replica(sys.argv[1], state=state) as own:
     for result in own.watch(""):
         print(result.reply.decode())"""
-)
 
 
 def serve(mesh, *names):
@@ -288,16 +273,14 @@ def start_watchers(mesh):
         mesh.spawn_zmqnet("query", "--watch", "-t", "60s", ""),
         python.start(
             mesh,
-            test_python.PREAMBLE
-            + """
+            test_python.PREAMBLE + """
 zmqnet.watch.HOLD_SECONDS = 1
 for result in client.watch(""):
     print(result.reply.decode())""",
         ),
         python.start(
             mesh,
-            test_python.PREAMBLE
-            + """
+            test_python.PREAMBLE + """
 zmqnet.watch.HOLD_SECONDS = 1
 async def main():
     async for result in client.watch(""):

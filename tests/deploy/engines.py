@@ -318,9 +318,9 @@ class Kubernetes(Engine):
     def start_pod(self, name):
         fields = {"metadata.name": name}
         variables = {
-            v["name"]: v["value"]
-            if "value" in v
-            else fields[v["valueFrom"]["fieldRef"]["fieldPath"]]
+            v["name"]: (
+                v["value"] if "value" in v else fields[v["valueFrom"]["fieldRef"]["fieldPath"]]
+            )
             for v in self.spec["env"]
         }
 

@@ -31,7 +31,7 @@ def build_grown_library(directory):
         subprocess.run(
             [
                 "cc",
-                "-std=gnu11",
+                "-std=gnu23",
                 "-D_GNU_SOURCE",
                 "-DZMQNET_INTERNAL",
                 "-O0",
@@ -79,7 +79,7 @@ def test_an_old_program_runs_with_a_grown_library(tmp_path, grown):
     subprocess.run(
         [
             "cc",
-            "-std=gnu11",
+            "-std=gnu23",
             *env.warnings(),
             "-I",
             INCLUDE,

@@ -23,7 +23,7 @@ def _example(tmp_path_factory):
         program = out / name.replace("/", "-")
         sources = [env.ROOT / "examples" / f"{source}.c" for source in (name, *more)]
         subprocess.run(
-            ["cc", "-std=gnu11", *env.warnings(), *sources, "-o", program, *flags], check=True
+            ["cc", "-std=gnu23", *env.warnings(), *sources, "-o", program, *flags], check=True
         )
         return ["env", f"LD_LIBRARY_PATH={installed.lib}", program]
 

@@ -269,10 +269,8 @@ def test_the_guide_to_testing_works(reader):
     """Also, a program that exits in a callback does not pass."""
     with reader:
         reader.follow("guides/testing.md", "A program on the log")
-        code, said = reader.run(
-            """sed -i 's|return 1; /. refused ./|exit(0);|' test.c &&
-            cc test.c $(pkg-config --cflags --libs zmqnet-test) -o test && ./test"""
-        )
+        code, said = reader.run("""sed -i 's|return 1; /. refused ./|exit(0);|' test.c &&
+            cc test.c $(pkg-config --cflags --libs zmqnet-test) -o test && ./test""")
         assert code == 1 and re.search(r"exit code 0 while \w+ was applying entry ", said), said
 
 
@@ -399,9 +397,10 @@ def _hosts():
     ],
 )
 def test_the_guide_to_two_hosts_works(environment, hosts, tmp_path, at_first, copied, at_second):
-    with Reader(tmp_path / "first", environment, hosts[0]) as first, Reader(
-        tmp_path / "second", environment, hosts[1]
-    ) as second:
+    with (
+        Reader(tmp_path / "first", environment, hosts[0]) as first,
+        Reader(tmp_path / "second", environment, hosts[1]) as second,
+    ):
         first.follow("guides/hosts.md", at_first)
         (second.dir / "keys").mkdir()
         for path in copied:

@@ -243,7 +243,10 @@ def test_programs_are_hardened(installed, path):
 
 @pytest.mark.parametrize("name", [*itertools.chain(*HEADERS.values()), "zmqnet_test.h"])
 @pytest.mark.parametrize(
-    "compiler", [["cc", "-std=c11", "-xc"], ["c++", "-std=c++17", "-xc++"]], ids=["c11", "c++17"]
+    "compiler",
+    [["cc", f"-std={std}", "-xc"] for std in ("c11", "c23")]
+    + [["c++", f"-std={std}", "-xc++"] for std in ("c++17", "c++23")],
+    ids=lambda compiler: compiler[1].removeprefix("-std="),
 )
 def test_header_is_self_contained(installed, compiler, name):
     run(
@@ -286,7 +289,7 @@ def test_example_builds_with_the_installed_library(installed, tmp_path, example,
         ]
     run(
         "cc",
-        "-std=gnu11",
+        "-std=gnu23",
         *env.warnings(),
         env.ROOT / "examples" / example,
         "-o",
@@ -322,13 +325,11 @@ def test_cmake_finds_the_package(installed, tmp_path):
 
 @pytest.mark.parametrize("wish, found", [("", 1), ("0.1", 0), ("99", 0), ("COMPONENTS nothing", 0)])
 def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
-    (tmp_path / "CMakeLists.txt").write_text(
-        f"""
-        cmake_minimum_required(VERSION 3.13)
+    (tmp_path / "CMakeLists.txt").write_text(f"""
+        cmake_minimum_required(VERSION 4.4)
         project(consumer C)
         find_package(zmqnet {wish} PATHS "{installed.prefix}" NO_DEFAULT_PATH)
-        message("found: ${{zmqnet_FOUND}}")"""
-    )
+        message("found: ${{zmqnet_FOUND}}")""")
     assert f"found: {found}" in run("cmake", "-S", tmp_path, "-B", tmp_path / "build")
 
 

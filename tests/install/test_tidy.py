@@ -3,6 +3,7 @@
 
 Each runs on a small tree of its own. No formatter is needed.
 """
+
 import subprocess
 import types
 

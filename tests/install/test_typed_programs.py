@@ -2,7 +2,8 @@
 """Every program in Python that the documentation shows passes `mypy --strict`.
 
 A block is a program of its own, unless it makes or edits a file (support/pages.py): then the file is one, after each edit.
-A block can also give the one before it a name, by "above in `FILE`". Programs import the files of their page."""
+A block can also give the one before it a name, by "above in `FILE`". Programs import the files of their page.
+"""
 
 import collections
 import re

@@ -9,6 +9,7 @@ know ends it.
 For the tests it prints ready and deliver lines, and on the text "hold" waits for a line on stdin
 before it answers. It exits with 0 on SIGTERM.
 """
+
 import json
 import signal
 import sys

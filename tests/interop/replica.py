@@ -7,6 +7,7 @@ connect, and a DEALER for each peer that it dials (replica_peer.py). The handler
 
 It prints the ready and deliver lines of `zmqnet serve`, and exits with 0 on SIGTERM.
 """
+
 import collections
 import secrets
 import signal

@@ -116,9 +116,10 @@ def test_a_mesh_with_keys_a_log_and_http():
     pathlib.Path("peers.json").write_text(json.dumps({"replicas": replicas}))
     zmqnet.init_keys("peers.json", "keys")
     with zmqnet.Replica("peers.json", "alpha", state=Sum(), http=f"127.0.0.1:{http}") as alpha:
-        with zmqnet.Replica("peers.json", "bravo", state=Sum()), zmqnet.Client(
-            "peers.json", timeout=60
-        ) as client:
+        with (
+            zmqnet.Replica("peers.json", "bravo", state=Sum()),
+            zmqnet.Client("peers.json", timeout=60) as client,
+        ):
             client.append("7")
             assert alpha.read("", timeout=60).reply == b"7"
             assert urllib.request.urlopen(f"http://127.0.0.1:{http}/livez").status == 200

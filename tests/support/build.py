@@ -21,7 +21,7 @@ def program(source, root=env.ROOT, build=env.BUILD, libraries=()):
     subprocess.run(
         [
             "cc",
-            "-std=gnu11",
+            "-std=gnu23",
             *env.warnings(),
             "-g",
             *flags,

@@ -159,7 +159,7 @@ def _is_stopped(pid):
             stat.read_text().rpartition(")")[2].split()[0] == "T"
             for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat")
         )
-    except (FileNotFoundError, ProcessLookupError):  # a thread has exited meanwhile
+    except FileNotFoundError, ProcessLookupError:  # a thread has exited meanwhile
         return False
 
 

@@ -254,7 +254,7 @@ class _Connection:
                 ]
             await asyncio.gather(*pumps)
             end = socket.socket.close
-        except (OSError, asyncio.CancelledError):
+        except OSError, asyncio.CancelledError:
             pass
         for pump in pumps:
             pump.cancel()

@@ -15,7 +15,7 @@ from support import build, env, kv, nodejs, proc, python
 from support.log import Log
 from support.wait import wait_until
 
-RECORDED_AT = datetime.datetime(2026, 1, 1, tzinfo=datetime.timezone.utc)
+RECORDED_AT = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
 DIRECTORY = env.ROOT / "tests/recorded"
 
 

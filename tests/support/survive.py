@@ -94,8 +94,9 @@ def survive(mesh, fault, counted=None, calm=contextlib.nullcontext, **limits):
         with calm() if STRICT else contextlib.nullcontext():
             return wait_for_more(load)
 
-    with Load(mesh, COORDINATORS, REST_S, quorum=MAJORITY) as load, Auditor(
-        mesh, *COORDINATORS, **limits
+    with (
+        Load(mesh, COORDINATORS, REST_S, quorum=MAJORITY) as load,
+        Auditor(mesh, *COORDINATORS, **limits),
     ):
         wait_for_more(load)
         healthy = when_calm()

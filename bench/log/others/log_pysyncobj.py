@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """use: log_pysyncobj.py OPEN MS JOURNAL ADDRESS OTHERS... One of three replicas of PySyncObj. The leader keeps so many entries
 open, and prints how many are committed in a second."""
+
 import json
 import os
 import sys

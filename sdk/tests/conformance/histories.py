@@ -253,8 +253,7 @@ def python_source(release):
         lines += [f"    @zmqnet.migration({version})", f"    def to_{version}(data):"]
         lines += [f"        migrate(data, {operations!r})"]
     since = f"(since={release.since})" if release.since else ""
-    return "\n".join(lines) + (
-        f"""
+    return "\n".join(lines) + (f"""
     @zmqnet.command
     def put(self, table: str, key: int, row: str) -> None:
         getattr(self, table)[key] = globals()["Row_" + table](**json.loads(row))
@@ -276,8 +275,7 @@ def python_source(release):
                      for i in range({len(release.indexes)})],
             settings={{name: getattr(self, name) for name in {list(release.settings)}}},
             fired=self.fired))
-"""
-    )
+""")
 
 
 def node_description(release):

@@ -86,11 +86,7 @@ def test_a_malformed_call_is_refused_and_does_not_use_up_its_key(driver):
         {"call": "unknown", "args": []},
         b'{"call": "command", "args": {"program": NaN}}',
         *({"schema": 1}, {"schema": {}}, {"schema": None, "more": 1}),
-        *(
-            {**call, name: n}
-            for name in ("version", "since")
-            for n in ("2", -1, 1.5, 2**32, None)
-        ),
+        *({**call, name: n} for name in ("version", "since") for n in ("2", -1, 1.5, 2**32, None)),
     ]:
         for kind in "append", "read":
             check(kind, body, 400, FORM)

@@ -40,9 +40,11 @@ class Items:
         rows = [(f"k{number:06}", n) for number, n in changes.items()]
         self.caller.command(
             *(
-                op.delete("items", key)
-                if n is None
-                else op.set("items", key, {"shop": "a", "n": n})
+                (
+                    op.delete("items", key)
+                    if n is None
+                    else op.set("items", key, {"shop": "a", "n": n})
+                )
                 for key, n in rows
             )
         )

@@ -8,6 +8,6 @@ import { alpha, state } from "./preamble.mjs";
 const replica = alpha({ state: state() });
 await once(replica, "leadership");
 const job = spawn("cat");
-job.kill(), job.stdin.end();
+(job.kill(), job.stdin.end());
 console.log((await once(job, "exit"))[1] === "SIGTERM");
 await replica.close();

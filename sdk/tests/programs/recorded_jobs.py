@@ -8,7 +8,7 @@ import os
 import signal
 import threading
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone, UTC
 from decimal import Decimal
 
 import zmqnet
@@ -62,7 +62,7 @@ class Jobs:
         if priority < 0:
             raise zmqnet.Refused(403, f"refused after job {self.last_id}")
         self.last_id += 1
-        deadline = datetime(year, 1, 1, tzinfo=timezone.utc)
+        deadline = datetime(year, 1, 1, tzinfo=UTC)
         self.jobs[self.last_id] = Job(title, priority, deadline, PRICE, bytes([0, 255]), {"a", "b"})
         return self.last_id
 

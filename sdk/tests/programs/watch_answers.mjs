@@ -17,10 +17,10 @@ assert.throws(() => node.watch("", { refusal: true }), TypeError);
 await assert.rejects(node.watch("", { log: "other" }).next(), { kind: "ENOLOG" });
 
 const { watch, change } = await held();
-await node.append("0"), await node.append("1");
+(await node.append("0"), await node.append("1"));
 assert.equal(await change, "1");
 assert.notEqual((await node.read("", { knownHash: hash })).hash, hash);
-await node.append("2"), await node.append("3");
+(await node.append("2"), await node.append("3"));
 assert.equal(await next(watch), "3");
 
 await node.append("gone");
@@ -33,7 +33,7 @@ for await (const { code } of node.watch("", { refusals: true })) {
 assert.deepEqual(codes, [404, 0]);
 
 const own = replica.watch("");
-await own.next(), await node.append("fail");
+(await own.next(), await node.append("fail"));
 await assert.rejects(own.next(), { kind: "EAPPLY" });
 await replica.close();
 

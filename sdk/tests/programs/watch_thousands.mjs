@@ -11,7 +11,7 @@ await Promise.all(watches.map(next));
 queries.runs = 0;
 const changes = Promise.all(watches.map(next));
 await until(() => queries.runs >= watches.length);
-await node.read(""), await node.append("1");
+(await node.read(""), await node.append("1"));
 assert.deepEqual(new Set(await changes), new Set(["1"]));
 await replica.close();
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-cmake_minimum_required(VERSION 3.13)
+cmake_minimum_required(VERSION 4.4)
 project(consumer C)
 
 find_package(zmqnet 0.5 REQUIRED COMPONENTS static http test)

@@ -207,9 +207,11 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         says(
             log,
             "charlie",
-            "quarantined files are no longer needed"
-            if found_by == "start"
-            else "wal-1 is repaired",
+            (
+                "quarantined files are no longer needed"
+                if found_by == "start"
+                else "wal-1 is repaired"
+            ),
         )
         log.end("charlie")
         done = log.zmqnet("inspect", "--entries", "1..99", "charlie")

@@ -44,8 +44,9 @@ def hogs():
 @contextlib.contextmanager
 def busy(mesh):
     """Load with balanced counters; answers may be late."""
-    with Load(mesh, COORDINATORS, REST_S, timeout_s=4.5, quorum=MAJORITY) as load, Auditor(
-        mesh, *COORDINATORS
+    with (
+        Load(mesh, COORDINATORS, REST_S, timeout_s=4.5, quorum=MAJORITY) as load,
+        Auditor(mesh, *COORDINATORS),
     ):
         wait_until(lambda: len(load.asked()) > 100, 10, "load")
         yield load
@@ -136,9 +137,12 @@ class Turns:
 def test_majority_is_as_fast_with_one_of_five_stopped():
     """From the moment of the stop: while the replica still seems up and gets requests, and after it
     is down."""
-    with Mesh(5) as healthy, Mesh(5) as stopped, healthy.client("bravo") as one, stopped.client(
-        "bravo"
-    ) as other:
+    with (
+        Mesh(5) as healthy,
+        Mesh(5) as stopped,
+        healthy.client("bravo") as one,
+        stopped.client("bravo") as other,
+    ):
         for client in (one, other):
             majority_times(client)
         seems_well, is_down = Turns(one, other), Turns(one, other)

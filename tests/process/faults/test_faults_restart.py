@@ -107,9 +107,11 @@ def test_clients_of_libzmq_are_answered_or_refused(sort):
     def closing():
         return mesh.peer("bravo", "alpha")["state"] == "closing"
 
-    with Mesh(3, obedient=("alpha",)) as mesh, mesh.client("alpha", sort) as old, mesh.client(
-        "alpha", sort
-    ) as new:
+    with (
+        Mesh(3, obedient=("alpha",)) as mesh,
+        mesh.client("alpha", sort) as old,
+        mesh.client("alpha", sort) as new,
+    ):
         assert new.submit("before").code == 0
         old.send(old.submit_body("hold to the end", target="alpha"))
         mesh.wait_delivered("alpha", "hold to the end")
@@ -125,9 +127,10 @@ def test_sigterm_under_load_loses_no_acked_message():
     """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""
     with Mesh() as mesh:
-        with Load(mesh, mesh.names, quorum=MAJORITY) as load, Load(
-            mesh, ["bravo"], target="charlie"
-        ) as straight:
+        with (
+            Load(mesh, mesh.names, quorum=MAJORITY) as load,
+            Load(mesh, ["bravo"], target="charlie") as straight,
+        ):
             wait_until(
                 lambda: min(len(load.asked("charlie")), len(straight.asked())) > 50, 10, "load"
             )

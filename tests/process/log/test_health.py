@@ -164,9 +164,11 @@ def test_states_that_pass_too_quickly_to_be_held():
     peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
     members = [{"name": peer["name"], "role": 1} for peer in peers]
     sound = {"leader": "alpha", "term": 1, "ready": True, "members": members}
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(
-        mesh, "bravo"
-    ) as bravo:
+    with (
+        Mesh(2, run=0) as mesh,
+        FakeReplica(mesh, "alpha") as alpha,
+        FakeReplica(mesh, "bravo") as bravo,
+    ):
 
         def script(of_alpha, of_bravo):
             for fake, fields in (alpha, of_alpha), (bravo, of_bravo):

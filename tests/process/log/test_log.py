@@ -209,9 +209,10 @@ def test_flood_of_appends_starves_nobody():
     with log_with("first") as log:
         log.lose("bravo")
         log.lose("charlie")
-        with attackers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client(
-            "alpha"
-        ) as client:
+        with (
+            attackers.connect(log.port["alpha"], "127.0.0.5") as crowd,
+            log.client("alpha") as client,
+        ):
             attackers.shake_hands(crowd)
             for seq in range(1, 20000):
                 crowd.sendall(

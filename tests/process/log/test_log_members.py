@@ -170,9 +170,11 @@ def test_wait_checks_every_log(ready):
     ]
     log = {"leader": "alpha", "term": 1, "change": 1, "ready": True, "members": members[:1]}
     paris = {**log, "name": "paris", "members": members}
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(
-        mesh, "bravo"
-    ) as bravo:
+    with (
+        Mesh(2, run=0) as mesh,
+        FakeReplica(mesh, "alpha") as alpha,
+        FakeReplica(mesh, "bravo") as bravo,
+    ):
         alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[log, paris])
         bravo.status = wire.proto().StatusView(
             name="bravo", peers=peers, logs=[log, {**paris, "ready": ready}]
@@ -210,9 +212,11 @@ def test_wait_for_the_members_of_every_log(change, other_file, why):
         "members": [{"name": p["name"], "role": 1} for p in peers],
     }
     paris = {**first, "name": "paris", "leader": "bravo"}
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(
-        mesh, "bravo"
-    ) as bravo:
+    with (
+        Mesh(2, run=0) as mesh,
+        FakeReplica(mesh, "alpha") as alpha,
+        FakeReplica(mesh, "bravo") as bravo,
+    ):
         alpha.status = wire.proto().StatusView(
             name="alpha", peers=peers, logs=[{**first, "change": 1}, paris]
         )

@@ -151,9 +151,11 @@ def test_one_client_opens_thousands_of_appends():
 @pytest.mark.limit(60)
 def test_an_answer_that_trickles_moves_no_deadline():
     """Regression: each byte began the timeout anew, for a minute."""
-    with Mesh(2, run=0) as mesh, FakeReplica(
-        mesh, "bravo"
-    ) as fake, concurrent.futures.ThreadPoolExecutor() as pool:
+    with (
+        Mesh(2, run=0) as mesh,
+        FakeReplica(mesh, "bravo") as fake,
+        concurrent.futures.ThreadPoolExecutor() as pool,
+    ):
         fake.on_request = lambda message: [fake.reply(message, body_bytes=10 << 20)]
         web = Web(mesh)
         web.start("alpha")

@@ -54,9 +54,10 @@ def test_changes_of_members_under_load_fail_no_call():
         remove(mesh, "delta")
         mesh.start("alpha", "bravo", "charlie")
         mesh.linked()
-        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load, Load(
-            mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, target="bravo"
-        ) as single:
+        with (
+            Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load,
+            Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, target="bravo") as single,
+        ):
             load.wait_for_more(ASKED_LEAST // 4)
 
             mesh.path.write_text(whole)

@@ -145,9 +145,11 @@ def test_a_replica_cannot_use_the_name_of_another():
 @pytest.mark.parametrize("keyed", [False, True], ids=["without a key", "with another key"])
 def test_an_impostor_at_the_port_of_a_dead_replica_gets_nothing(keyed):
     """Somebody listens there and answers everything: nothing is sent to them, and no ack counts."""
-    with Mesh(run=2, keyed=True) as mesh, zmq.Context() as context, context.socket(
-        zmq.ROUTER
-    ) as impostor:
+    with (
+        Mesh(run=2, keyed=True) as mesh,
+        zmq.Context() as context,
+        context.socket(zmq.ROUTER) as impostor,
+    ):
         impostor.linger = 0
         if keyed:
             impostor.curve_server = True

@@ -1,6 +1,6 @@
 module zmqnet/bench/log/others/log_dragonboat
 
-go 1.19
+go 1.27
 
 require github.com/lni/dragonboat/v3 v3.3.8
 

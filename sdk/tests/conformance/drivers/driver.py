@@ -26,7 +26,7 @@ import zmqnet.testing
 
 ROUNDS_MAX = 1_000_000
 POLL_SECONDS = 0.02
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 TYPES = {
     "any": typing.Any,

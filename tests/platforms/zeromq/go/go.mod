@@ -1,6 +1,6 @@
 module relay
 
-go 1.21
+go 1.27
 
 require github.com/go-zeromq/zmq4 v0.17.0
 
