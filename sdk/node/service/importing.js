@@ -40,6 +40,11 @@ function mainUrl() {
     }
 }
 
+/* import() of a module that was imported statically resolves at once, even if that module is still
+ * awaiting. But another module that imports it statically must wait for it. */
+const importAgain = (url) =>
+    import(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(url)};`)}`);
+
 /* Returns a function whose promise resolves when the modules that have called `below` are
  * imported, or 10 s after the first call of that function. */
 export function watchImports(below) {
@@ -49,6 +54,6 @@ export function watchImports(below) {
     return () =>
         (imported ??= new Promise((resolve) => {
             setTimeout(resolve, IMPORT_MS_MAX).unref();
-            Promise.allSettled(Array.from(new Set(urls), (url) => import(url))).then(resolve);
+            Promise.allSettled(Array.from(new Set(urls), importAgain)).then(resolve);
         }));
 }

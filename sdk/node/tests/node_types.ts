@@ -37,8 +37,8 @@ client.append("x", { knownHash: "" });
 replica.apend("x");
 // @ts-expect-error: no such quorum
 client.send("x", { quorum: "half" });
-// @ts-expect-error: a client does not lead
-client.on("leadership", () => {});
+// @ts-expect-error: only the event "leadership" has a term
+client.on("peer", ({ term }) => term);
 // @ts-expect-error: the term is a number
 replica.on("leadership", ({ term }) => term.length);
 // @ts-expect-error: `apply` may not be async
