@@ -103,7 +103,7 @@ def test_pip_installs_all_modules_and_the_command(tmp_path):
         env={},
         text=True,
     ).splitlines()
-    assert "pydantic>=2.12" in requirements
+    assert "pydantic>=2.14" in requirements
 
     # The process is the C program itself, so its pid takes signals.
     with Mesh(1, run=0) as mesh:

@@ -277,10 +277,8 @@ def test_the_extension_uses_only_the_stable_abi():
     assert [name for name, kind in rows if kind not in "Uwv"] == ["PyInit__native"]
     # The stable ABI has these symbols, which its macros use.
     assert {name for name, _ in rows if name.startswith("_Py")} <= {
-        *("_Py_Dealloc", "_Py_NoneStruct", "_Py_TrueStruct", "_Py_FalseStruct"),
-        *("_Py_BuildValue_SizeT", "_PyObject_CallFunction_SizeT", "_PyObject_CallMethod_SizeT"),
-        *("_PyArg_ParseTuple_SizeT", "_PyArg_ParseTupleAndKeywords_SizeT"),
-        *("_PyArg_Parse_SizeT", "_Py_VaBuildValue_SizeT"),
+        "_Py_DecRef",
+        "_Py_IncRef",
     }
 
 

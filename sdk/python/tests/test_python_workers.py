@@ -11,7 +11,6 @@ import re
 import signal
 import socket
 import sys
-import sysconfig
 import urllib.request
 
 import pytest
@@ -419,8 +418,8 @@ def uwsgi(project, *options):
         "--module",
         "app:app",
         "--need-app",
-        "--pythonpath",
-        sysconfig.get_path("purelib"),
+        "--binary-path",  # a reload would otherwise leave the virtual environment
+        sys.executable,
         "--die-on-term",
         "--master",
         "--processes",
@@ -440,9 +439,7 @@ def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
         )
 
     with project:
-        master = uwsgi(
-            project, "--enable-threads", "--hook-accepting", "print:a worker is accepting", *options
-        )
+        master = uwsgi(project, "--hook-accepting", "print:a worker is accepting", *options)
         first = project.wait_for_leader(
             lambda pid: pid in proc.children(master.pid)
         )  # without any request
@@ -457,12 +454,6 @@ def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
         wait_until_accepting(5)
         assert stop(master) == 0 and not master.err.matching("NO MERCY")
         check_clean_stop(project)
-
-
-def test_uwsgi_without_threads_is_told_what_it_needs(project):
-    with project:
-        master = uwsgi(project, "--disable-threads")
-        assert master.wait(30) != 0 and master.err.matching("Start uWSGI with --enable-threads")
 
 
 # ---- uvicorn, and Flask's server ----
@@ -601,7 +592,7 @@ def stay():
 
 if __name__ == "__main__":
     context = multiprocessing.get_context(sys.argv[1])
-    context.set_forkserver_preload(["pools"])  # as Python 3.14 does with the main module
+    context.set_forkserver_preload(["pools"])  # as Python does with the main module
     print("open")
     input()
     pool, executor = context.Pool(1), concurrent.futures.ProcessPoolExecutor(1, context)

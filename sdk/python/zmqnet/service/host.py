@@ -104,7 +104,6 @@ class Host:
         if not (settings.is_managed or settings.asks_for_peers or may_be_member):
             self._check_listed()  # before anything is created
         if settings.is_candidate:
-            process.check_uwsgi_threads()
             self._check_neighbours()
         if settings.is_managed or settings.is_candidate:
             check(*lib.check_directory(os.fsencode(settings.directory), self._programs))

@@ -6,15 +6,13 @@ import contextlib
 import functools
 import os
 import pathlib
+import re
 import signal
 import sys
 import time
 import traceback
 import types
 import typing
-
-from .. import _native as lib
-from ..results import Error
 
 POOLS = ("multiprocessing.pool", "multiprocessing.managers", "concurrent.futures.process")
 IMPORT_SECONDS_MAX = 10.0  # because a module may run the whole program while it is being imported
@@ -30,7 +28,8 @@ def is_unborn() -> bool:
 def is_spawned() -> bool:
     """`sys.argv` is the parent's by then."""
     with contextlib.suppress(OSError):
-        return b"\0-c\0from multiprocessing." in pathlib.Path("/proc/self/cmdline").read_bytes()
+        command = pathlib.Path("/proc/self/cmdline").read_bytes()
+        return bool(re.search(rb"\0-c\0(import sys; )?from multiprocessing\.", command))
     return False
 
 
@@ -89,15 +88,6 @@ def uwsgi() -> typing.Any:
 def is_uwsgi_master() -> bool:
     server = uwsgi()
     return bool(server and server.worker_id() == 0 and (server.masterpid() or server.numproc > 1))
-
-
-def check_uwsgi_threads() -> None:
-    if uwsgi() and not getattr(uwsgi(), "has_threads", False):
-        raise Error(
-            "uWSGI runs without threads, so a worker that waits for a request would block the "
-            "replica. Start uWSGI with --enable-threads, with or without --lazy-apps",
-            lib.ECONFIG,
-        )
 
 
 def after_uwsgi_fork(function: typing.Callable[[], object]) -> None:
