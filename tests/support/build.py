@@ -47,6 +47,7 @@ def preload(source):
     subprocess.run(
         [
             "cc",
+            "-std=gnu23",
             *env.warnings(),
             "-shared",
             "-fPIC",

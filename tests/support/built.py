@@ -50,6 +50,7 @@ def client_c():
     _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", *SCHEMAS)
     _compile(
         "cc",
+        "-std=gnu23",
         *warnings(),
         f"-I{out}",
         CLIENTS / "client.c",

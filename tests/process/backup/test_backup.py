@@ -53,6 +53,7 @@ def test_each_call_fails_once(log):
     subprocess.run(
         [
             "cc",
+            "-std=gnu23",
             "-shared",
             "-fPIC",
             env.ROOT / "tests/support/failing_calls.c",

@@ -203,6 +203,7 @@ def test_demo_finds_a_lost_write(tmp_path):
     subprocess.run(
         [
             "cc",
+            "-std=gnu23",
             *flags,
             f"-I{env.ROOT / 'include'}",
             f"-I{kv_dir}",
