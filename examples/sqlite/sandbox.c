@@ -2,6 +2,7 @@
 /* A change of any rule or limit here changes what entries do: it needs a new program version. */
 #include "sandbox.h"
 
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
