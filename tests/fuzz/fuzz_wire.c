@@ -56,6 +56,8 @@ static void make_plain(Zmqnet__Wire__Body *b)
         forget_unknown(&v->logs[i]->base);
         for (size_t k = 0; k < v->logs[i]->n_members; k++)
             forget_unknown(&v->logs[i]->members[k]->base);
+        for (size_t k = 0; k < v->logs[i]->n_functions; k++)
+            forget_unknown(&v->logs[i]->functions[k]->base);
         v->logs[i]->ready = v->logs[i]->ready != 0;
         v->logs[i]->recovering = v->logs[i]->recovering != 0;
         v->logs[i]->diverged = v->logs[i]->diverged != 0;
@@ -65,6 +67,8 @@ static void make_plain(Zmqnet__Wire__Body *b)
         v->logs[i]->short_of_space = v->logs[i]->short_of_space != 0;
         v->logs[i]->conflict = v->logs[i]->conflict != 0;
         v->logs[i]->backup_overdue = v->logs[i]->backup_overdue != 0;
+        v->logs[i]->uses_core = v->logs[i]->uses_core != 0;
+        v->logs[i]->paused = v->logs[i]->paused != 0;
     }
     for (size_t i = 0; i < v->n_counters; i++)
         forget_unknown(&v->counters[i]->base);
