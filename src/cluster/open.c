@@ -78,8 +78,10 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
             "has recovered, or has lost data. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
     }
-    options->replace |= zn_log_names_has(&cluster->state.lost_logs, name);
-    if (!cluster->state.restores || !zn_name_is_valid(name))
+    bool is_lost = zn_log_names_has(&cluster->state.lost_logs, name);
+    options->replace |= is_lost;
+    /* A lost log may have acknowledged writes after the backup of an unfinished recovery. */
+    if (is_lost || !cluster->state.restores || !zn_name_is_valid(name))
         return 0;
     const struct zn_path backup = zn_recovery_path(cluster->dir, name);
     if (zn_fs_access(backup.text) != 0)

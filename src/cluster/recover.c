@@ -503,7 +503,10 @@ static void check_restored(struct zn_cluster *cluster, void *arg)
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     progress->are_restored = true;
     for (size_t i = 0; i < status->logs_n; i++) {
-        progress->are_restored &= status->logs[i].term != 0 && status->logs[i].commit_index != 0;
+        /* A lost log needs another recovery, which cannot start before this one has ended. */
+        progress->are_restored &=
+            (status->logs[i].term != 0 && status->logs[i].commit_index != 0) ||
+            zn_log_names_has(&cluster->state.lost_logs, status->logs[i].name);
         stpcpy(progress->open.at[progress->open.n++], status->logs[i].name);
     }
 }
