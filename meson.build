@@ -165,7 +165,7 @@ if get_option('tests') and not meson.is_subproject()
   executable('log-counter', 'examples/log_counter.c', include_directories: public_inc, link_with: zmqnet_so)
   executable('service-counter', 'examples/service_counter.c',
     include_directories: public_inc,
-    override_options: 'c_std=c2x',
+    override_options: 'c_std=c11', # a user's program may be older than the library
     c_args: '-U_GNU_SOURCE',
     link_with: zmqnet_so)
   executable('counter-test', 'tests/programs/counter/test.c', include_directories: public_inc, link_with: zmqnet_test_so)

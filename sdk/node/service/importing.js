@@ -40,8 +40,8 @@ function mainUrl() {
     }
 }
 
-/* import() of a module that was imported statically resolves at once, even if that module is still
- * awaiting. But another module that imports it statically must wait for it. */
+/* import(url) may resolve although the module is still being evaluated. A static import always
+ * waits, so this function imports a wrapper that contains such an import. */
 const importAgain = (url) =>
     import(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(url)};`)}`);
 
