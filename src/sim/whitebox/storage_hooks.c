@@ -81,6 +81,15 @@ static struct written_log *log_named(const char *name)
     return &all_logs[sim_this_host()->number][sim_log_named(name)];
 }
 
+/* Returns NULL if the subdirectory does not exist. A job of a shard runs without a descriptor if
+ * the job could not open the subdirectory. */
+static struct sim_inode *subdirectory_of(const struct zn_logdir *files)
+{
+    if (files->fd >= 0)
+        return sim_fs_inode(files->fd);
+    return sim_directory_find(sim_fs_inode(files->parent->fd), files->file.name);
+}
+
 /* It is open, so it has written its metadata, or has found that durable. */
 static struct written_log *log_with(uint64_t storage_id)
 {
@@ -246,11 +255,15 @@ SIM_WRAP(zn_logdir_sync);
 int __wrap_zn_logdir_sync(struct zn_logdir *files, struct zn_fault *fault)
 {
     struct written_log *log = log_named(zn_datafile_log(&files->file));
-    if (!files->mirror.is_unsure && files->fd >= 0 && log->process != sim_this_process()) {
-        const struct place place = {sim_fs_inode(files->fd), log->gives_up_file,
+    if (!files->mirror.is_unsure && log->process != sim_this_process()) {
+        const struct place place = {subdirectory_of(files), log->gives_up_file,
                                     "a start relies on it without a sync"};
-        check_file(place, ZN_METADATA_NAME, 0, METADATA_COPIES_BYTES);
-        check_files_of_log(place, &files->metadata);
+        ZN_SOMETIMES(files->fd < 0, "a log is recovered while its subdirectory cannot be opened");
+        assert(place.directory || sim_this_host()->has_lost_files);
+        if (place.directory) {
+            check_file(place, ZN_METADATA_NAME, 0, METADATA_COPIES_BYTES);
+            check_files_of_log(place, &files->metadata);
+        }
         log->process = sim_this_process();
         log->metadata = files->metadata;
     }
@@ -446,7 +459,7 @@ int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir
     if (rc != 0)
         return rc;
     log->gives_up_file = false;
-    if (files->fd >= 0 && log->directory == sim_fs_inode(files->fd) &&
+    if (log->directory && log->directory == subdirectory_of(files) &&
         log->loss_epoch == metadata->loss_epoch && !may_end_with(log, watched.last))
         SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", sim_log_named(metadata->log),
                  log->durable != 0 ? "lacks its last record, and knows of no loss"
