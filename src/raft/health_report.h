@@ -16,6 +16,12 @@ struct zn_health_report {
     int32_t preference;
 };
 
+/* Whether the report differs from that of a healthy member, so that the member must send it. */
+static inline bool zn_health_report_is_unfit(struct zn_health_report report)
+{
+    return report.is_impaired || report.backlog_us > ZN_BACKLOG_NOISE_US || report.preference != 0;
+}
+
 /* Whether `a` is less fit to lead than `than`. A backlog counts only if the other backlog is far
  * shorter. Otherwise leadership would circulate endlessly when all members are slow. */
 static inline bool zn_health_report_is_worse(struct zn_health_report a,

@@ -90,7 +90,7 @@ bool zn_quiescence_is_idle(const struct zn_group *group)
 static bool is_at_rest(const struct zn_group *group)
 {
     return zn_quiescence_is_idle(group) && zn_raft_is_quiet(group->raft) &&
-           group->board.status.ready && !group->health.was_unfit &&
+           group->board.status.ready && !zn_health_report_is_unfit(group->health.reported) &&
            zn_divergence_is_at_rest(&group->divergence, &group->roster);
 }
 

@@ -169,13 +169,16 @@ struct zn_health_report zn_health_own_report(const struct zn_health *health,
 
 bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own, uint64_t now_us)
 {
-    bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US || own.preference != 0;
     /* Report a recovery at once: the leader may be the next to restart, and needs a successor. */
-    bool is_due = is_unfit ? now_us >= health->next_report_us : health->was_unfit;
-    if (!is_due && own.preference == health->reported_preference)
+    bool is_due = zn_health_report_is_unfit(own) ? now_us >= health->next_report_us
+                                                 : zn_health_report_is_unfit(health->reported);
+    /* A change does not wait for the next periodic report. Members that stop together would pass
+     * leadership back and forth until then. */
+    bool has_changed = own.is_impaired != health->reported.is_impaired ||
+                       own.preference != health->reported.preference;
+    if (!is_due && !has_changed)
         return false;
-    health->reported_preference = own.preference;
-    health->was_unfit = is_unfit;
+    health->reported = own;
     health->next_report_us = now_us + ZN_RAFT_REPORT_US;
     return true;
 }

@@ -57,8 +57,7 @@ struct zn_health {
     uint64_t leader_seen_us;
     struct zn_backlog backlog;
     uint64_t next_report_us;
-    bool was_unfit; /* this replica's last report said that it was unfit */
-    int32_t reported_preference;
+    struct zn_health_report reported; /* this replica's last report */
     struct {
         struct zn_health_report health_report;
         uint64_t until_us;

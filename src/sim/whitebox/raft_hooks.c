@@ -26,6 +26,8 @@
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of health */
 #define STOPPING_LEADER_US (10 * ZN_MS)     /* between the first and the last turn in question */
+/* Each leader that has not yet heard of a member's stop may transfer leadership to that member. */
+#define TRANSFERS_DURING_STOP_MAX 2
 #define RECENT_US (ZN_SECOND / 2)
 #define TIME_AHEAD_US ZN_SECOND /* docs/guides/time.md: the most that a fast leader can add */
 #define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
@@ -44,6 +46,7 @@ struct watched {
     uint64_t checked_us;
     uint64_t excused_us;  /* when check_backlog() last had no objection */
     uint64_t clinging_us; /* the first of the turns to which check_stopping() objects; or 0 */
+    unsigned transfers_during_stop_n;
     struct sim_raft_replica replica;
 };
 
@@ -263,6 +266,28 @@ static void check_stopping(struct watched *watched)
                  "log %u: leads while it stops, beside a ready member", watched->at->number);
 }
 
+/* Without memory, a replica may be unable to send its health report. */
+static bool may_lack_memory(const struct sim_plan *plan)
+{
+    for (size_t i = 0; i < plan->steps_n; i++)
+        if (plan->steps[i].action == SIM_DO_NO_MEMORY ||
+            plan->steps[i].action == SIM_DO_SCARCE_MEMORY)
+            return true;
+    return false;
+}
+
+/* Members that stop together must not pass leadership back and forth. Call it for each TimeoutNow
+ * that has started an election. */
+static void check_transfer(struct watched *watched)
+{
+    const struct zn_group *group = group_of(watched->at);
+    if (!group || !group->shutdown.is_announced || may_lack_memory(sim_world.plan))
+        return;
+    if (++watched->transfers_during_stop_n > TRANSFERS_DURING_STOP_MAX)
+        SIM_FAIL(LEADERSHIP, watched->at->host, "log %u: gets leadership %u times while it stops",
+                 watched->at->number, watched->transfers_during_stop_n);
+}
+
 /* ---- the time of entries ---- */
 
 static bool has_only_clock_faults(const struct sim_plan *plan)
@@ -461,9 +486,12 @@ bool __wrap_zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_
     sim_raft_check(&watched->replica, sim_now_us());
     sim_raft_check_arrival(&watched->replica, m);
     conclude(watched);
+    uint64_t term_before = r->state.term;
     bool must_store_chunk = __real_zn_raft_receive(r, now_us, m);
     sim_raft_check_received(&watched->replica, m, sim_now_us());
     conclude(watched);
+    if (m->type == ZN_RAFT_MSG_TIMEOUT_NOW && term_before == m->term && r->state.term > m->term)
+        check_transfer(watched);
     return must_store_chunk;
 }
 

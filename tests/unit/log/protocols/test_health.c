@@ -130,6 +130,21 @@ TEST(a_replay_is_reported_until_it_ends)
     assert_false(is_report_due());
 }
 
+/* Regression: members that stopped soon after their start passed leadership back and forth, until
+ * their next periodic reports. */
+TEST(a_replica_that_already_reports_a_backlog_reports_its_stop_at_once)
+{
+    begin();
+    zn_health_init(&health);
+    assert_true(is_report_due());
+    assert_false(is_report_due());
+    facts.is_stopping = true;
+    assert_true(is_report_due());
+    assert_false(is_report_due());
+    facts.is_stopping = false;
+    assert_true(is_report_due());
+}
+
 TEST(a_hiccup_is_no_backlog)
 {
     begin();
