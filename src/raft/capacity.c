@@ -6,6 +6,10 @@
  * need; one for uncommitted entries (the pipeline); and one for the no-ops of new leaders. So a
  * follower can always hold what its leader needs to commit. A full log needs no snapshot: the
  * oldest entries are evicted, and remain in the WAL.
+ *
+ * Uncommitted entries cannot be evicted, and they commit only after a new leader has appended its
+ * no-op. So these no-ops may exceed the capacity. Otherwise a long series of leaders that commit
+ * nothing would fill the log, and no replica could ever lead again.
  */
 #include "raft/internal.h"
 
@@ -65,13 +69,28 @@ static bool resize_batch(struct zn_raft *r, uint32_t n)
     return batch != NULL;
 }
 
+bool zn_raft_has_room(const struct zn_raft *r, const struct zn_raft_entry *entry)
+{
+    const struct zn_raft_log *l = &r->log;
+    bool starts_term = !entry->command && entry->term > zn_raft_log_last_term(l);
+    return l->last - l->base < (starts_term ? ZN_RAFT_LOG_CELLS_MAX : l->capacity);
+}
+
+/* The most cells that the log may have, if it must hold one more entry. */
+static uint32_t cells_max(const struct zn_raft_log *l)
+{
+    return zn_raft_log_available(l) > 0 ? l->capacity : ZN_RAFT_LOG_CELLS_MAX;
+}
+
 bool zn_raft_make_cell(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;
-    if (zn_raft_log_has_cell(l) || zn_raft_log_available(l) == 0)
-        return zn_raft_log_has_cell(l);
-    uint32_t allocated = zn_array_capacity(l->allocated, l->allocated + 1, l->capacity);
-    return resize_batch(r, allocated) && zn_raft_log_resize(l, allocated);
+    if (zn_raft_log_has_cell(l))
+        return true;
+    ZN_SOMETIMES(zn_raft_log_available(l) == 0, "a no-op exceeds the capacity of the log");
+    uint32_t allocated = zn_array_capacity(l->allocated, l->allocated + 1, cells_max(l));
+    return allocated > l->allocated && resize_batch(r, allocated) &&
+           zn_raft_log_resize(l, allocated);
 }
 
 /* A cell stays free: a candidate has made one for its no-op. */
@@ -79,7 +98,7 @@ static void free_cells(struct zn_raft *r)
 {
     struct zn_raft_log *l = &r->log;
     uint32_t before = l->allocated;
-    uint32_t allocated = zn_array_capacity(0, 2 * (uint32_t)(l->last - l->base) + 1, l->capacity);
+    uint32_t allocated = zn_array_capacity(0, 2 * (uint32_t)(l->last - l->base) + 1, cells_max(l));
     if (allocated < before && zn_raft_log_resize(l, allocated))
         (void)resize_batch(r, allocated);
 }

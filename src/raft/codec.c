@@ -187,7 +187,7 @@ static int get_entries(struct zn_reader *r, uint32_t n, struct zn_entries *entri
     assert(entries->n == 0);
     if (n == 0)
         return 0;
-    if (n > zn_reader_left(r) || n > ZN_RAFT_LOG_ENTRIES_MAX)
+    if (n > zn_reader_left(r) || n > ZN_RAFT_LOG_CELLS_MAX)
         return ZMQNET_EPROTO;
     entries->at = calloc(n, sizeof *entries->at);
     if (!entries->at)

@@ -44,7 +44,7 @@ static bool can_campaign(struct zn_raft *r)
         return false;
     zn_raft_evict(r);
     if (!zn_raft_make_cell(r))
-        return false; /* the no-op would not fit */
+        return false; /* there is no memory for the no-op */
     if (r->incoming.phase != ZN_RAFT_INCOMING_RECEIVING)
         return false;
     if (zn_raft_has(r->tracker.witnesses, ZN_RAFT_SELF))

@@ -10,6 +10,9 @@
 /* The maximum number and total size of the entries that are kept in memory. */
 #define ZN_RAFT_LOG_ENTRIES_MAX 262144
 #define ZN_RAFT_LOG_BYTES_MAX (256u << 20)
+/* The no-ops of new leaders may exceed ZN_RAFT_LOG_ENTRIES_MAX, up to this number of entries. That
+ * is enough for six months in which a leader is elected every second and none commits. */
+#define ZN_RAFT_LOG_CELLS_MAX (1u << 24)
 /* The maximum number and total size of the entries in one AppendEntries. A single entry may exceed
  * the size. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024

@@ -23,7 +23,7 @@ int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity)
 
 bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated)
 {
-    assert(l->last - l->base <= allocated && allocated <= l->capacity);
+    assert(l->last - l->base <= allocated);
     struct zn_raft_log_cell *ring = calloc(allocated + 1ull, sizeof *ring);
     if (!ring)
         return false;

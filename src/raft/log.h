@@ -22,7 +22,7 @@ struct zn_raft_log {
      * command is the configuration as of that index (5.1). */
     struct zn_raft_log_cell *ring;
     /* The number of entries for which memory is allocated, and the number to which the log may
-     * grow. */
+     * grow. Only the no-ops of new leaders may exceed the capacity (capacity.c). */
     uint32_t allocated, capacity;
     uint32_t base_cell; /* where `base` is in the ring; saves a division for each access */
     uint64_t base;
@@ -59,7 +59,8 @@ uint64_t zn_raft_log_bytes(const struct zn_raft_log *l, uint64_t from, uint64_t 
 /* Returns how many more entries fit before the log reaches its capacity. */
 static inline uint64_t zn_raft_log_available(const struct zn_raft_log *l)
 {
-    return l->capacity - (l->last - l->base);
+    uint64_t n = l->last - l->base;
+    return n < l->capacity ? l->capacity - n : 0;
 }
 
 /* Whether memory is already allocated for one more entry. */
@@ -68,8 +69,8 @@ static inline bool zn_raft_log_has_cell(const struct zn_raft_log *l)
     return l->last - l->base < l->allocated;
 }
 
-/* Resizes the ring to `allocated` entries, which must be between the current number of entries and
- * the capacity. Returns false, and changes nothing, if memory is short. */
+/* Resizes the ring to `allocated` entries, which must be at least the current number of entries.
+ * Returns false, and changes nothing, if memory is short. */
 bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated);
 
 /* Appends an entry, and takes a reference to its command. zn_raft_log_has_cell() must be true. */

@@ -158,8 +158,10 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
     zn_raft_evict_replayed(r, record->commit_index);
     for (uint64_t index = first_uncovered; index < end; index++) {
         /* The record's writer had all uncommitted entries in memory. */
-        if (zn_raft_log_available(l) == 0)
+        if (!zn_raft_has_room(r, &entries[index - first]))
             return ZMQNET_EPROTO;
+        ZN_SOMETIMES(zn_raft_log_available(l) == 0,
+                     "a start replays more no-ops than the capacity of the log");
         if (!zn_raft_make_cell(r))
             return ZMQNET_ENOMEM;
         zn_raft_log_append(l, entries[index - first]);

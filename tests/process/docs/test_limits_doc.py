@@ -67,6 +67,7 @@ ROWS = {
     "size of an entry": "ZMQNET_ENTRY_MAX B",
     "size of the reply to an entry": "ZMQNET_ENTRY_MAX B",
     "entries in memory": "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",
+    "entries in memory, including one for each successive leader that has committed nothing": "ZN_RAFT_LOG_CELLS_MAX",
     "events of a log waiting for `on_event`": "ZN_RAFT_EVENTS_MAX",
     "pending appends and reads at one replica": "ZN_RAFT_APPENDS_MAX, ZN_RAFT_APPEND_BYTES_MAX B",
     "pending appends and reads of clients": "ZN_RAFT_CLIENT_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",

@@ -37,6 +37,42 @@ TEST(a_rejected_heartbeat_does_not_hide_the_acknowledgement_of_a_retransmission)
     zn_raft_close(&r);
 }
 
+/* Returns whether the follower has stored the entry. Nothing is committed. */
+static bool append(struct zn_raft *r, struct zn_raft_entry entry)
+{
+    const struct zn_raft_append_entries request = {
+        .prev_log_index = r->log.last,
+        .prev_log_term = zn_raft_log_last_term(&r->log),
+        .entries = &entry,
+        .entries_n = 1,
+    };
+    zn_raft_recv_append_entries(r, &request);
+    return r->log.last > request.prev_log_index;
+}
+
+TEST(only_the_no_op_of_a_new_term_may_exceed_the_capacity)
+{
+    const struct zn_raft_options options = {.state = {.member_id = 1, .term = 200},
+                                            .limits = {.log_entries = 16, .message_entries = 16}};
+    struct zn_raft *r;
+    assert_int_equal(zn_raft_open(&r, &options), 0);
+    for (uint64_t term = 1; term <= 100; term++) {
+        assert_true(append(r, (struct zn_raft_entry){.term = term}));
+        (void)zn_raft_shrink(r, 0);
+    }
+    struct zn_raft_command *command = zn_raft_command_new((struct zmqnet_id){1, 1}, 1, NULL, 0);
+    assert_false(append(r, (struct zn_raft_entry){.term = 100}));
+    assert_false(append(r, (struct zn_raft_entry){.term = 101, .command = command}));
+    zn_raft_command_drop(&command);
+
+    /* The memory returns once the no-ops are committed and applied. */
+    zn_raft_log_cover(&r->log, r->log.last);
+    r->last_applied = r->commit_index = r->log.last;
+    (void)zn_raft_shrink(r, 0);
+    assert_in_range(r->log.allocated, 1, 16);
+    zn_raft_close(&r);
+}
+
 TEST(a_full_follower_asks_for_dropped_entries_as_soon_as_it_has_room)
 {
     const struct zn_raft_options options = {.state = {.member_id = 1, .term = 1},
