@@ -289,6 +289,8 @@ static void add_backlog(struct schedule *l, struct zn_rand *r, int n, const char
 
 #define FAULTS 50
 #define BETRAYAL 29 /* this fault and the next one */
+#define COPY 33     /* this fault and the next one */
+#define VOTELESS_COPY 47
 
 static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t which)
 {
@@ -325,8 +327,8 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 27: add(l, "lie %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
     case 31: add(l, "line %d", 100 + (int)zn_rand_below(r, 20000)); break;
     case 28: add_deposed_read(l, r, n, b); break;
-    case 33:
-    case 34: add_copy(l, r, n, b); break;
+    case COPY:
+    case COPY + 1: add_copy(l, r, n, b); break;
     case BETRAYAL:
     case BETRAYAL + 1: add(l, "betray %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
     case 32:
@@ -341,7 +343,7 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 41: add_members(l, r, n); break;
     case 42:
     case 43: add_half_changes(l, r, n); break;
-    case 47: add_voteless(l, b); break;
+    case VOTELESS_COPY: add_voteless(l, b); break;
     case 48: add_return(l, r, n); break;
     case 49: add_backlog(l, r, n, b); break;
     default: add(l, "gone %s", a);
@@ -369,6 +371,8 @@ struct schedule log_schedule(uint64_t seed, bool hour)
     for (uint64_t i = 0; i < faults_n; i++) {
         faults[i] = zn_rand_below(&r, FAULTS);
         may_betray |= faults[i] == BETRAYAL || faults[i] == BETRAYAL + 1;
+        /* A stale copy that knows no members cannot be detected, so it counts as a betrayal. */
+        may_betray |= faults[i] == COPY || faults[i] == COPY + 1 || faults[i] == VOTELESS_COPY;
     }
     int members = zn_rand_below(&r, 4) ? n : 1 + (int)zn_rand_below(&r, (uint64_t)n);
     add(l,
