@@ -39,21 +39,20 @@ static const char *cause_of_change(const struct zn_raft_member *before,
                                    const struct zn_raft_member *now, enum zmqnet_role wanted)
 {
     if (!before)
-        return "it was added to the peers file";
+        return "it was added";
     if (!now && zn_raft_is_voter(before->role) && wanted != ZMQNET_ROLE_NONE)
         return "it is leaving to take another role, or to rejoin with a new data directory";
     if (!now)
-        return "it was removed from the peers file, or its role there is none";
+        return "it was removed, or its role is now none";
     if (before->id != now->id)
         return "it is rejoining under a new member id, because it lost data or left the log";
     if (before->role == ZMQNET_ROLE_LEARNER && now->role == ZMQNET_ROLE_MEMBER)
         return "it has caught up";
     if (before->role != now->role)
-        return "its role was changed in the peers file";
+        return "its role was changed";
     const struct zn_contact old = zn_contact_of_member(before);
     const struct zn_contact new = zn_contact_of_member(now);
-    return zn_contact_equal(&old, &new) ? NULL
-                                        : "its address or keys were changed in the peers file";
+    return zn_contact_equal(&old, &new) ? NULL : "its address or keys were changed";
 }
 
 static const struct zn_raft_member *find_member(const struct zn_raft_configuration *conf,

@@ -41,7 +41,7 @@ def test_leaders_members_and_snapshots_are_logged():
                 recorded(
                     log,
                     leader,
-                    ' log.members replica=delta role=learner was=none .*"it was added to the peers file"',
+                    ' log.members replica=delta role=learner was=none .*"it was added"',
                 )
             )
             == 1
