@@ -421,7 +421,6 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
 int main(void)
 {
     const struct zmqnet_raft_options log = {.program = "product", .execute = execute};
-    const struct zmqnet_service_options options = {0};
     struct zmqnet_diag diag;
     int rc;
 LOOP
