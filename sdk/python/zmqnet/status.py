@@ -274,7 +274,7 @@ class LogStatus:
     standing: str
     """How the service's release at this replica stands to the data: "executing", "starting",
     "indexing", "waiting", "migrating", "failed", "outdated", "refused" or "stateless". It is
-    "" for a log that does not use the service core."""
+    "" or "outdated" without the service core."""
     standing_reason: str
     """Why the release does not execute and what to do, or ""."""
     data_version: int

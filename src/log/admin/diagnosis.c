@@ -175,7 +175,11 @@ static void examine_faults(struct zn_findings *f, const struct zn_survey_log *r,
     }
     if (own->diverged_index != 0)
         report_divergence(f, r, name, own);
-    if (own->stopped_index != 0 || own->shards.stopped_n > 0) {
+    if (zn_survey_awaits_upgrade(own)) {
+        ZN_FOUND(f, CANNOT_APPLY, name, true,
+                 "%s has stopped processing changes until it is upgraded.", name);
+        ZN_ADVISE(f, "Install the new release at %s, because %s.", name, own->standing_reason);
+    } else if (own->stopped_index != 0 || own->shards.stopped_n > 0) {
         ZN_FOUND(f, CANNOT_APPLY, name, true, "%s has stopped processing changes.", name);
         if (own->stopped_index != 0)
             ZN_ADVISE(f, "It cannot apply entry %" PRIu64 "%s.", own->stopped_index,
@@ -752,7 +756,9 @@ static bool examine_outsider(struct zn_findings *f, const struct zn_survey *surv
     if (is_fenced(s)) {
         ZN_FOUND(f, FENCED, name, true, "Writes are not possible at %s until it joins again.",
                  name);
-        ZN_ADVISE(f, "Use the other machines of the cluster.");
+        ZN_ADVISE(
+            f,
+            "Use the other machines of the cluster, or join this machine again with a new token.");
     } else {
         ZN_FOUND(f, NOT_SERVING, name, false, "Writes are not possible at the moment.");
         ZN_ADVISE(f, "A machine refuses calls while it joins or recovers.");

@@ -41,11 +41,15 @@ static void report_no_release(struct zn_findings *f, const struct zn_survey_log 
     ZN_FOUND(f, NO_RELEASE, "", true,
              "Writes have stopped, because no machine runs a version of the application that fits "
              "the data.");
-    ZN_ADVISE(f,
-              "The data has version %" PRIu32 ". Start a release that runs on this version at any "
-              "member. If such a member is down, start it. To undo a migration instead, restore "
-              "the backup in `upgrades` of the member that has migrated.",
-              r->log->data_version);
+    if (r->log->data_version != 0)
+        ZN_ADVISE(f,
+                  "The data has version %" PRIu32
+                  ". Start a release that runs on this version at any member.",
+                  r->log->data_version);
+    else
+        ZN_ADVISE(f, "Start a release that has the migrations at any member.");
+    ZN_ADVISE(f, "If such a member is down, start it. To undo a migration instead, restore the "
+                 "backup in `upgrades` of the member that has migrated.");
 }
 
 bool zn_releases_check_writes(struct zn_findings *f, const struct zn_survey_log *r)
@@ -117,7 +121,7 @@ static void examine_release(struct zn_findings *f, const struct zn_survey_log *r
         ZN_ADVISE(f, "Install a corrected release at %s, or go back to the previous release.",
                   name);
         advise_with_reason(f, name, own);
-    } else if (zn_survey_stands(own, "outdated")) {
+    } else if (zn_survey_stands(own, "outdated") && !zn_survey_awaits_upgrade(own)) {
         ZN_FOUND(f, UPGRADE_PENDING, name, false, "%s has not been upgraded yet.", name);
         ZN_ADVISE(f,
                   "The data has version %" PRIu32 ", but the release at %s runs on version %" PRIu32

@@ -142,11 +142,15 @@ bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name)
     return !zn_survey_may_execute(own);
 }
 
-/* Returns whether the replica's release has failed or was refused in an earlier deploy. The present
- * deploy may be the remedy, so it must be able to reach that replica. */
+/* Returns whether the replica needs another release: its release has failed or was refused in an
+ * earlier deploy, or has stopped at a migration. The present deploy may be the remedy, so it must
+ * be able to reach that replica. */
 static bool awaits_correction(const struct zn_survey_log *r, const char *replica)
 {
     const struct zmqnet_raft_status *failed = zn_survey_log_at(r, replica);
+    if (failed && zn_survey_awaits_upgrade(failed))
+        return failed->disk_error == 0 && failed->leader[0] != '\0' &&
+               zn_survey_stands(r->log, "executing");
     if (!zn_survey_is_held_back(r, replica) ||
         !(zn_survey_stands(failed, "failed") || zn_survey_stands(failed, "refused")))
         return false;

@@ -75,6 +75,13 @@ static inline bool zn_survey_stands(const struct zmqnet_raft_status *own, const 
     return strcmp(own->standing, standing) == 0;
 }
 
+/* Returns whether the replica has stopped applying entries only because its release is outdated.
+ * That happens to a release without the service core, when a later release migrates the data. */
+static inline bool zn_survey_awaits_upgrade(const struct zmqnet_raft_status *own)
+{
+    return own->stopped_index != 0 && zn_survey_stands(own, "outdated");
+}
+
 /* Returns false if the replica's release is known to execute no calls. A replica that is starting
  * does not know yet. */
 static inline bool zn_survey_may_execute(const struct zmqnet_raft_status *own)

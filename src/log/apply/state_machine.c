@@ -239,9 +239,8 @@ static int refuse_malformed(struct zn_state_machine *machine)
 /* Only the service core can keep a program away from data of another version. */
 static int refuse_migrated(struct zn_state_machine *machine)
 {
-    static const char why[] = "the data has been migrated to a later version, but this release has "
-                              "no migrations. Install a release that has them";
-    return refuse_entry(machine, why, sizeof why - 1);
+    machine->is_outdated = true;
+    return refuse_entry(machine, ZN_OUTDATED_TEXT, strlen(ZN_OUTDATED_TEXT));
 }
 
 /* The leader has consulted the sessions before it executed the request, and its decision is binding

@@ -21,6 +21,10 @@
 #include "raft/sessions.h"
 #include "records/records.h"
 
+/* Why a release without the service core has stopped applying entries. */
+#define ZN_OUTDATED_TEXT                                                                           \
+    "the data has been migrated to a later version, but this release has no migrations"
+
 /* A leaderless backup ends with the entries that were not applied yet. Its state is complete only
  * once those entries are applied. The struct is all zero if no such backup is being loaded. */
 struct zn_log_tail {
@@ -62,6 +66,7 @@ struct zn_state_machine {
     uint32_t version;              /* the program version in effect at the last applied entry */
     atomic_uint published_version; /* a copy of `version` that any thread may read */
     char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
+    bool is_outdated;              /* the refusal is ZN_OUTDATED_TEXT */
     /* The program's `load` was called for the last snapshot. `load` is skipped if the state on disk
      * is already up to date. */
     bool was_replaced;

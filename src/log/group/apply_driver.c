@@ -38,6 +38,7 @@ uint64_t zn_apply_driver_leader_term(const struct zn_group *group)
 static void stop_before(struct zn_group *group, uint64_t index, const char *what)
 {
     group->apply_driver.stopped_index = index;
+    group->apply_driver.is_outdated = group->applier.machine.is_outdated;
     zn_apply_driver_publish_leadership(group);
     /* Also at a replica that is to keep no state, but is still a member. */
     const struct zn_program *other = &group->applier.machine.other_program;
@@ -50,6 +51,8 @@ static void stop_before(struct zn_group *group, uint64_t index, const char *what
     /* The scrubber may not have found a damaged file yet. */
     const char *remedy = "Fix the cause, and restart the replica if `zmqnet inspect` reports that "
                          "its files are valid";
+    if (group->apply_driver.is_outdated)
+        remedy = "Install the new release";
     if (zn_damaged_files_any(zn_logstore_damaged_files(group->store)))
         remedy = "Its files are also damaged, so keep it running until you have a backup";
     zn_events_report_entry(

@@ -367,6 +367,7 @@ struct zn_apply_driver {
     /* The index of the entry that the program cannot apply, or the last index of the snapshot that
      * it cannot load. If this is not 0, nothing is applied or loaded any more. */
     uint64_t stopped_index;
+    bool is_outdated; /* it has stopped because a later release has migrated the data */
     enum zn_load_state {
         ZN_LOAD_IDLE,
         ZN_LOAD_OPENING, /* the log store opens `snapshot`, and owns the state machine meanwhile */

@@ -271,6 +271,11 @@ void zn_status_publish(struct zn_group *group)
         .conflict = group->bootstrap.is_in_conflict,
     };
     zn_status_default_strings(&status);
+    if (has_state && group->apply_driver.is_outdated) { /* there is no service core to say so */
+        status.standing = "outdated";
+        status.standing_reason = ZN_OUTDATED_TEXT;
+        status.release_version = 1;
+    }
     if (has_state && alarm->replay.member_id != 0) {
         status.diverged_index = alarm->replay.first_index;
         status.replay_diverged_to = alarm->replay.last_index;

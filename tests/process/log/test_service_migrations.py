@@ -138,6 +138,29 @@ def test_a_release_without_the_core_never_runs_on_migrated_data():
         assert purse.balance() == "10005 ct"
 
 
+def test_a_rolling_deploy_continues_past_releases_without_the_core():
+    """A product's first release often has no core, because it has no migration yet."""
+    with Purse(3) as purse:
+        purse.deploy(1, no_core=1)
+        purse.do("1 deposit 100")
+        purse.launch(2, "alpha")
+        for name in "bravo", "charlie":
+            purse.reports("cannot_apply", name, remedy="Install the new release")
+        purse.wait_codes(("cannot_apply", "bravo"), ("cannot_apply", "charlie"))
+        done = purse.zmqnet("wait", "--log", "-t", "60s", seconds=90)
+        assert done.code == 0 and "bravo has not been upgraded yet" in done.err, done
+
+        purse.kill("alpha")  # without a release that executes, the wait must fail
+        purse.reports("no_release", remedy="Start a release that has the migrations")
+        assert purse.zmqnet("wait", "--log", "-t", "1s").code != 0
+
+        purse.deploy(2, "alpha")
+        assert "charlie has not been upgraded yet" in purse.deploy(2, "bravo").err
+        assert purse.do("2 deposit 5") == "10005 ct"
+        assert "upgraded" not in purse.deploy(2, "charlie").err
+        purse.wait_codes()
+
+
 def test_writes_stop_while_only_outdated_releases_run():
     with Purse(3) as purse:
         purse_with_100_euros(purse)
