@@ -3,7 +3,7 @@
 
 import pytest
 
-from process.test_linearizability import RIGHT, WRONG, history
+from process.faults.test_linearizability import RIGHT, WRONG, history
 from support import env, linear
 from support.proc import run
 

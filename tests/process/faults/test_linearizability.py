@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The check of histories itself: histories of a correct store pass, and injected anomalies are found."""
 
+import importlib
 import itertools
 import math
 import random
@@ -102,3 +103,8 @@ def test_the_check_agrees_with_brute_force_on_small_histories():
         seen.add(right)
         assert (linear.check(ops) is None) == right, "\n".join(map(linear.show, ops))
     assert seen == {True, False}
+
+
+def test_the_tests_of_porcupine_can_be_imported():
+    """Only `make faults` runs those tests, and they import the histories of this file."""
+    importlib.import_module("porcupine.test_porcupine")
