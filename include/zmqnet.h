@@ -1294,7 +1294,8 @@ struct zmqnet_raft_status {
     const struct zmqnet_function_status *functions;
     size_t functions_n;
 
-    /* How the release at this replica stands to the data. Without the service core, it is "" or "outdated":
+    /* How the release at this replica stands to the data. Without the service core, only "" and
+     * "outdated" occur.
      * "executing"  the release runs calls
      * "starting"   the replica has not caught up, or the release is not accepted yet
      * "indexing"   the release is waiting for a new index

@@ -518,8 +518,8 @@ enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
 void zn_raft_evict(struct zn_raft *r);
 /* Whether the limits on the number of entries allow this entry to be appended. */
 bool zn_raft_has_room(const struct zn_raft *r, const struct zn_raft_entry *entry);
-/* Allocates memory for one more entry if necessary, even beyond the log's capacity. Returns false if
- * memory is short, or if the log has ZN_RAFT_LOG_CELLS_MAX entries. */
+/* Allocates memory for one more entry if necessary, even beyond the log's capacity. Returns false
+ * if memory is short, or if the log has ZN_RAFT_LOG_CELLS_MAX entries. */
 bool zn_raft_make_cell(struct zn_raft *r);
 bool zn_raft_has_full_backlog(const struct zn_raft *r);
 /* Evicts old entries, and returns whether a leader may append another command. */

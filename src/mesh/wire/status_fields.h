@@ -226,7 +226,7 @@
     X(FUNCTIONS, 76, functions, "functions", NULL, NULL)                                           \
     /* How the service's release at this replica stands to the data: "executing", "starting", */   \
     /* "indexing", "waiting", "migrating", "failed", "outdated", "refused" or "stateless". */      \
-    /* It is "" or "outdated" without the service core.       */                                   \
+    /* It is "" or "outdated" without the service core. */                                         \
     X(NAME, 77, standing, "standing", NULL, NULL)                                                  \
     /* Why the release does not execute and what to do, or "". */                                  \
     X(LONG_TEXT, 78, standing_reason, "standing_reason", NULL, NULL)                               \
