@@ -217,6 +217,7 @@ def test_a_failed_join_leaves_a_running_machine_as_it_was():
         error = cluster.fails("join", token, "--set-aside", "-t", "2s", at="bravo")
         assert "no machine of the cluster answers" in error
         cluster.append("two", at="bravo")
+        cluster.wait_applied("two", "bravo")
         assert cluster.texts("bravo") == ["one", "two"] and not cluster.set_aside("bravo")
 
 
