@@ -29,7 +29,7 @@ static bool matches(const struct zn_raft *r, uint64_t index, uint64_t term)
 }
 
 /* The limit on bytes is against a faulty leader: a correct one has fewer uncommitted. */
-static bool is_memory_full(struct zn_raft *r)
+static bool lacks_memory(struct zn_raft *r)
 {
     const struct zn_raft_log *l = &r->log;
     return !zn_raft_make_cell(r) || zn_raft_has_full_backlog(r) ||
@@ -55,7 +55,7 @@ static uint64_t append_entries(struct zn_raft *r, const struct zn_raft_append_en
             assert(index > r->follower.match_index);
             zn_raft_log_truncate(&r->log, index);
         }
-        bool is_full = !zn_raft_has_room(r, &request->entries[i]) || is_memory_full(r);
+        bool is_full = !zn_raft_has_room(r, &request->entries[i]) || lacks_memory(r);
         ZN_SOMETIMES(is_full, "a follower has no room for an entry");
         if (is_full) {
             r->follower.dropped_index = index;
@@ -108,7 +108,7 @@ static void ask_for_dropped_entries(struct zn_raft *r)
     if (f->dropped_index <= r->log.last)
         return;
     zn_raft_evict(r);
-    if (zn_raft_log_available(&r->log) == 0 || is_memory_full(r))
+    if (zn_raft_log_available(&r->log) == 0 || lacks_memory(r))
         return;
     reject(r, f->dropped_index, r->state.term);
     f->dropped_index = 0;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "raft/limits.h"
 
 static struct zn_raft_log_cell *cell(const struct zn_raft_log *l, uint64_t index)
 {
@@ -23,7 +24,7 @@ int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity)
 
 bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated)
 {
-    assert(l->last - l->base <= allocated);
+    assert(l->last - l->base <= allocated && allocated <= ZN_RAFT_LOG_CELLS_MAX);
     struct zn_raft_log_cell *ring = calloc(allocated + 1ull, sizeof *ring);
     if (!ring)
         return false;

@@ -69,8 +69,8 @@ static inline bool zn_raft_log_has_cell(const struct zn_raft_log *l)
     return l->last - l->base < l->allocated;
 }
 
-/* Resizes the ring to `allocated` entries, which must be at least the current number of entries.
- * Returns false, and changes nothing, if memory is short. */
+/* Resizes the ring to `allocated` entries, which must be between the current number of entries and
+ * ZN_RAFT_LOG_CELLS_MAX. Returns false, and changes nothing, if memory is short. */
 bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated);
 
 /* Appends an entry, and takes a reference to its command. zn_raft_log_has_cell() must be true. */
