@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 project('zmqnet', 'c',
-  version: '0.5.0',
+  version: '0.6.0-dev',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: [

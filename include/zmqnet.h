@@ -30,15 +30,13 @@
  *
  * Text. Every `const char *` is UTF-8 and NUL-terminated.
  *
- * Compatibility. A program runs with every later library of the same soversion. A later release may
- * add members to the end of any struct, unless the struct's comment says that it never grows. Three
- * rules make this safe:
+ * Compatibility. A program runs with every later library of the same soversion. A release in which
+ * a struct grows has a new soversion, so programs must then be compiled again. Their source needs
+ * no change if they follow three rules:
  *
- * - A struct that the program fills in begins with `size`. C and C++ programs may leave `size` at
- *   0, which stands for the size in the release that the program was built with. Code that looks up
- *   functions with dlsym(), such as a language binding, must set `size`. If the library is newer
- *   than the program, the additional members take their defaults. If the program is newer, the
- *   additional members must be zero, or the call fails with ZMQNET_EINVAL, much as with openat2(2).
+ * - A struct that the program fills in must start out as zeros, because zero selects the default of
+ *   each member. Its first member, `size`, may be 0 or the size of the struct. With any other size,
+ *   the call fails with ZMQNET_EINVAL. So a binding that uses dlsym() should set `size`.
  *
  * - A function that fills in a struct for the program takes the struct's size as a parameter. It
  *   zeroes any members that the library does not know.
@@ -76,7 +74,7 @@ extern "C" {
 #define ZMQNET_PRIVATE(member) private_##member
 #endif
 
-#define ZMQNET_VERSION "0.5.0"
+#define ZMQNET_VERSION "0.6.0-dev"
 
 /* ---- errors ------------------------------------------------------------------------------- */
 

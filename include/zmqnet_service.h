@@ -156,9 +156,10 @@ struct zmqnet_service_options {
      * because the replica first stores that the tasks did not cause the end of the process. */
     const struct zmqnet_core_options *core;
     /* As in struct zmqnet_cluster_options. They require a service without a peers file. */
-    const char *join;      /* ZMQNET_JOIN */
-    const char *advertise; /* ZMQNET_ADVERTISE */
-    bool set_aside;        /* ZMQNET_SET_ASIDE=1 also sets it */
+    const char *join;             /* ZMQNET_JOIN */
+    const char *advertise;        /* ZMQNET_ADVERTISE */
+    bool set_aside;               /* ZMQNET_SET_ASIDE=1 also sets it */
+    const char *http_write_token; /* ZMQNET_HTTP_WRITE_TOKEN */
 };
 
 /* An open service. Read only. */
@@ -169,6 +170,7 @@ typedef struct zmqnet_service {
      * the program passes these to zmqnet_http_open() itself, before it runs the service. */
     const char *http, *http_token;
     const char *dir; /* the absolute path of the directory, for the functions of zmqnet_cluster.h */
+    const char *http_write_token; /* the file for zmqnet_http_admit_writers(), or NULL */
 } zmqnet_service;
 
 /* Open a replica and its log, without starting them. Before zmqnet_service_run(), the program may

@@ -1,7 +1,7 @@
 # Three replicas with keys and a replicated log, on one machine: docs/guides/deploy.md.
 
 x-container: &container
-  image: zmqnet:0.5.0
+  image: zmqnet:0.6.0-dev
   user: "10001:10001"
   read_only: true
   cap_drop: [ALL]

@@ -66,7 +66,7 @@ spec:
                   app.kubernetes.io/name: zmqnet
       containers:
         - name: zmqnet
-          image: zmqnet:0.5.0
+          image: zmqnet:0.6.0-dev
           args:
             - serve
             - --name=$(POD_NAME)

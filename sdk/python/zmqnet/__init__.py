@@ -135,7 +135,7 @@ else:
         return value
 
 
-__version__ = "0.5.0"
+__version__ = "0.6.0.dev0"
 
 __all__ = [
     "AsyncCluster",
