@@ -52,3 +52,42 @@ bool zn_word_nearer(const char *word, const char *name, size_t *distance)
     *distance = d;
     return true;
 }
+
+/* Copies the word in lower case and without separators. Returns false if the copy does not fit. */
+static bool fold(const char *word, char *out, size_t capacity)
+{
+    size_t n = 0;
+    for (; *word != '\0'; word++) {
+        if (strchr("_-. ", *word))
+            continue;
+        if (n + 1 == capacity)
+            return false;
+        /* Not tolower(), which does not map 'I' to 'i' in a Turkish locale. */
+        out[n++] = *word >= 'A' && *word <= 'Z' ? (char)(*word - 'A' + 'a') : *word;
+    }
+    out[n] = '\0';
+    return true;
+}
+
+bool zn_word_is_near_miss(const char *word, const char *name)
+{
+    constexpr size_t long_name_min = 5;
+    char typed[64];
+    char meant[64];
+    if (strcmp(word, name) == 0 || !fold(word, typed, sizeof typed) ||
+        !fold(name, meant, sizeof meant))
+        return false;
+    const char *t = typed;
+    const char *m = meant;
+    while (*t != '\0' && *t == *m) {
+        t++;
+        m++;
+    }
+    if (*t == *m)
+        return true;
+    bool is_swapped = *t && *m && t[0] == m[1] && t[1] == m[0] && strcmp(t + 2, m + 2) == 0;
+    bool is_added = *t && strcmp(t + 1, m) == 0;
+    bool is_missing = *m && strcmp(t, m + 1) == 0;
+    bool is_wrong = *t && *m && strcmp(t + 1, m + 1) == 0;
+    return is_swapped || (strlen(meant) >= long_name_min && (is_added || is_missing || is_wrong));
+}

@@ -35,3 +35,35 @@ TEST(nearest_wins)
     assert_false(zn_word_nearer("adress", "address", &distance));
     assert_false(zn_word_nearer("addresses", "address", &distance));
 }
+
+TEST(a_near_miss_differs_in_case_separators_or_one_typo)
+{
+    static const struct {
+        const char *word, *name;
+        bool is_near_miss;
+    } rows[] = {
+        {"Key", "key", true},
+        {"kye", "key", true},
+        {"ip_addr", "ipaddr", true},
+        {" name", "name", true},
+        {"HTTP-TOKEN", "HTTP_TOKEN", true},
+        {"numReplicas", "num_replicas", true},
+        {"adress", "address", true},
+        {"Addres", "address", true},
+        {"addresss", "address", true},
+        {"sekurity", "security", true},
+        {"secuirty", "security", true},
+        {"HTTP_WRITE_TOKEN_OF_THE_REPLIKA", "HTTP_WRITE_TOKEN_OF_THE_REPLICA", true},
+        {"key", "key", false},
+        {"id", "pid", false},
+        {"zones", "zone", false},
+        {"host", "port", false},
+        {"adres", "address", false},
+        {"addr", "address", false},
+        {"", "key", false},
+        {THIRTY THIRTY THIRTY, "key", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        if (zn_word_is_near_miss(rows[i].word, rows[i].name) != rows[i].is_near_miss)
+            fail_msg("\"%s\" and \"%s\"", rows[i].word, rows[i].name);
+}
