@@ -113,7 +113,7 @@ foreach layer : layer_table
 endforeach
 
 # Of all shared libraries. CONTRIBUTING.md, "What a release promises", says when these change.
-versioned = {'version': numeric_version, 'soversion': '3', 'link_depends': files('zmqnet.map')}
+versioned = {'version': numeric_version, 'soversion': '4', 'link_depends': files('zmqnet.map')}
 symbol_versions = '-Wl,--version-script=' + meson.current_source_dir() / 'zmqnet.map'
 
 zmqnet_so = shared_library('zmqnet',

@@ -51,7 +51,12 @@ def take_directories(mesh, release, item):
 @pytest.mark.quick
 def test_every_release_is_recorded():
     version = recorded.present_version()
-    expected = {"0.4.0", *recorded.tagged_releases(), *([] if "-" in version else [version])}
+    expected = {
+        "0.4.0",
+        "0.5.0",
+        *recorded.tagged_releases(),
+        *([] if "-" in version else [version]),
+    }
     missing = expected - set(recorded.releases())
     assert not missing, f"run `make record-release` with the sources of {missing}"
 

@@ -5,9 +5,6 @@
 
 #include <assert.h>
 
-/* The largest valid `size` in a struct that the caller passes in. A larger value means that the
- * struct was not initialised. */
-#define ZN_STRUCT_BYTES_MAX 4096
 /* The most replicas in a peers file. */
 #define ZN_REPLICAS_MAX 256
 /* The longest name of a replica or client. */

@@ -552,8 +552,8 @@ int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options 
     struct opening o = {.diag = diag ? diag : &unread};
     *o.diag = (struct zmqnet_diag){0};
     *node = NULL;
-    if (zn_abi_copy_in(&o.options, sizeof o.options, given, ZN_CLUSTER_OPTIONS_SIZE_0_5) != 0 ||
-        zn_abi_copy_in(&o.node, sizeof o.node, options, ZN_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&o.options, sizeof o.options, given) != 0 ||
+        zn_abi_copy_in(&o.node, sizeof o.node, options) != 0)
         return zn_error_set(o.diag, ZMQNET_EINVAL, "zmqnet_cluster_open: " ZN_ABI_PROBLEM);
     struct zn_cluster *cluster = o.cluster = calloc(1, sizeof *cluster);
     if (!cluster)
@@ -634,7 +634,7 @@ int zmqnet_cluster_connect(zmqnet_node **client, const char *dir,
     if (!diag)
         diag = &unread;
     *client = NULL;
-    if (zn_abi_copy_in(&options, sizeof options, given, ZN_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&options, sizeof options, given) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_cluster_connect: " ZN_ABI_PROBLEM);
     if (options.name || options.via || options.key || options.data_dir || options.local_replica ||
         !dir || !dir[0] || zn_file_absolute(dir, absolute) != 0)

@@ -234,9 +234,9 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
     struct zmqnet_service_options options;
     struct zmqnet_options node;
     char data_dir[PATH_MAX];
-    if (zn_abi_copy_in(&log, sizeof log, given_log, ZN_RAFT_OPTIONS_SIZE_0_5) != 0 ||
-        zn_abi_copy_in(&options, sizeof options, given, ZN_SERVICE_OPTIONS_SIZE_0_5) != 0 ||
-        zn_abi_copy_in(&node, sizeof node, options.node, ZN_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&log, sizeof log, given_log) != 0 ||
+        zn_abi_copy_in(&options, sizeof options, given) != 0 ||
+        zn_abi_copy_in(&node, sizeof node, options.node) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_service_open: " ZN_ABI_PROBLEM);
     if (!log.program || !log.program[0])
         return zn_error_set(diag, ZMQNET_EINVAL,

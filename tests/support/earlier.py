@@ -6,16 +6,10 @@ import subprocess
 
 from support import env
 
-# The release before this commit. Until there is one, formats change freely: the last commit that
-# changed what is recorded of them, or the code that defines them. This file is in the list to rule
-# out the commits before it, which do not compile on every supported system.
-BASELINE = (
-    "tests/recorded src/disk/files src/raft/codec.c src/log/protocols/message.c src/mesh/wire/log_protocol.c "
-    "src/raft/fields.c tests/support/earlier.py"
-)
+RELEASE = "0518f247"  # 0.5.0, from which a rolling upgrade must work
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git
-git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {BASELINE} | grep ."""
+git rev-parse --quiet --verify '{RELEASE}^{{commit}}'"""
 
 
 def root():

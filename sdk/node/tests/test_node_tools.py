@@ -92,11 +92,6 @@ def test_the_exports_of_both_languages_agree(mesh, language):
     assert tool(mesh, *export).out == tool(mesh, *export, language="python").out != ""
 
 
-@pytest.mark.parametrize("subcommand", ["work", "retry", "discard"])
-def test_a_subcommand_that_has_moved_names_its_new_form(mesh, subcommand):
-    assert f"npx zmqnet {subcommand} --help" in tool(mesh, subcommand, "App", code=2).err
-
-
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_an_import_restores_what_was_exported(mesh):

@@ -3,8 +3,6 @@
 import { parseArgs } from "node:util";
 import { usageError } from "./target.js";
 
-const MOVED = ["work", "retry", "discard"]; // to the command `zmqnet`
-
 const OPTIONS = {
     peers: { short: "p", value: "FILE", text: "the peers file" },
     name: { short: "n", value: "NAME", text: "the name of this machine's replica" },
@@ -103,10 +101,6 @@ function parseOptions(name, words) {
 /* Returns { subcommand, args }, or { help } with a text to print. */
 export function parseCommandLine([name, ...words]) {
     if (["-h", "--help"].includes(name)) return { help: overview() };
-    if (MOVED.includes(name))
-        throw usageError(
-            `${name} is now a subcommand of \`zmqnet\`. Run: npx zmqnet ${name} --help`,
-        );
     if (!Object.hasOwn(SUBCOMMANDS, name))
         throw usageError(`the first argument must be a subcommand\n${overview()}`);
     const { values, positionals } = parseOptions(name, words);

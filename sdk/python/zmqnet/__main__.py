@@ -15,7 +15,6 @@ from .tools import data, serve
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
-MOVED = ("work", "retry", "discard")  # to the command zmqnet, which needs no class
 EPILOG = (
     "The options may also come from the environment variables of zmqnet.open(). If the module "
     "opens the service on import, the arguments of that call are their defaults. The exit code is "
@@ -186,10 +185,6 @@ def add_backup(p: Parser) -> None:
 
 
 def main() -> int:
-    if (verb := "".join(sys.argv[1:2])) in MOVED:
-        text = f"{verb} is now a subcommand of zmqnet. Run: zmqnet --data DIRECTORY {verb} --help"
-        print(f"zmqnet: {text}", file=sys.stderr)
-        return EXIT_USAGE
     arguments = make_parser().parse_args()
     if arguments.run is serve.serve:
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")

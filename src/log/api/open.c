@@ -117,7 +117,7 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
         diag = &unread;
     *diag = (struct zmqnet_diag){0};
     struct zmqnet_options own;
-    rc = zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_5);
+    rc = zn_abi_copy_in(&own, sizeof own, options);
     assert(rc == 0); /* zmqnet_open() has taken them */
     return zn_node_open_unlisted(node, peers, &contact, &own, diag);
 }
@@ -131,7 +131,7 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     *raft = NULL;
     *diag = (struct zmqnet_diag){0};
     struct zmqnet_raft_options own;
-    if (zn_abi_copy_in(&own, sizeof own, options, ZN_RAFT_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, options) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_open: " ZN_ABI_PROBLEM);
     const struct zn_manager *manager = zn_node_manager(node);
     if (manager && manager->prepare_log(manager->arg, &own, diag) != 0)

@@ -10,7 +10,7 @@
 int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_call *call,
                   struct zmqnet_raft_call *own)
 {
-    if (zn_abi_copy_in(own, sizeof *own, call, ZN_RAFT_CALL_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(own, sizeof *own, call) != 0)
         return ZMQNET_EINVAL;
     if (own->timeout_ms == 0)
         own->timeout_ms = ZMQNET_TIMEOUT_MS;

@@ -91,7 +91,7 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
         return ZMQNET_EINVAL;
     if (target && (!*target || strlen(target) > ZN_NAME_MAX))
         return ZMQNET_ENOPEER;
-    if (zn_abi_copy_in(&own, sizeof own, call, ZN_CALL_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, call) != 0)
         return ZMQNET_EINVAL;
     p.progress = own.progress;
     p.progress_arg = own.progress_arg;

@@ -24,7 +24,7 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
     if (!node)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node must not be NULL");
     *node = NULL;
-    if (zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, options) != 0)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: " ZN_ABI_PROBLEM);
     if (peers)
         return zn_node_open(node, peers, &own, d);
@@ -44,7 +44,7 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
                         const struct zmqnet_channel_options *options)
 {
     struct zmqnet_channel_options own;
-    if (zn_abi_copy_in(&own, sizeof own, options, ZN_CHANNEL_OPTIONS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, options) != 0)
         return ZMQNET_EINVAL;
     if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (options && !own.handler))
         return ZMQNET_EINVAL;
@@ -70,7 +70,7 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
 int zmqnet_observe(zmqnet_node *node, const struct zmqnet_callbacks *callbacks)
 {
     struct zmqnet_callbacks own;
-    if (zn_abi_copy_in(&own, sizeof own, callbacks, ZN_CALLBACKS_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, callbacks) != 0)
         return ZMQNET_EINVAL;
     if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (callbacks != NULL))
         return ZMQNET_ESTATE;

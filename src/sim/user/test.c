@@ -17,7 +17,6 @@
 #include "sim/user/tasks.h"
 
 #define STACK_BYTES (8u << 20) /* as a thread of glibc has */
-#define TEST_SIZE_0_5 ZN_SIZE_THROUGH(struct zmqnet_test, core)
 #define CALM_US ZN_SECOND
 #define CHECKS_TIMEOUT_US (60 * ZN_SECOND)
 
@@ -132,11 +131,10 @@ static const char *add_release(const struct zmqnet_test *given)
 {
     struct sim_release *release = &sim_user.releases[sim_user.releases_n++];
     struct zmqnet_test *test = &release->test;
-    if (zn_abi_copy_in(test, sizeof *test, given, TEST_SIZE_0_5) != 0)
+    if (zn_abi_copy_in(test, sizeof *test, given) != 0)
         return ZN_ABI_PROBLEM;
     if (test->log) {
-        if (zn_abi_copy_in(&release->log, sizeof release->log, test->log,
-                           ZN_RAFT_OPTIONS_SIZE_0_5) != 0)
+        if (zn_abi_copy_in(&release->log, sizeof release->log, test->log) != 0)
             return ZN_ABI_PROBLEM;
         test->log = &release->log;
     }

@@ -43,7 +43,6 @@ ROWS = {
     "ZeroMQ envelope, with routing id and delimiter": "ZN_ENVELOPE_FRAMES_MAX, ZN_ENVELOPE_BYTES_MAX B",
     "fields in one incoming message": "ZN_MESSAGE_FIELDS_MAX",
     "rows about the functions of services in one status": "ZN_STATUS_FUNCTIONS_MAX",
-    "`size` field of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "open channels of a node, excluding channel 0": "ZN_CHANNELS_MAX",
     "logs of a node": "ZN_RAFT_LOGS_MAX",
     "problems in a health report": "ZN_HEALTH_PROBLEMS_MAX",
