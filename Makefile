@@ -144,9 +144,9 @@ image: deb  ## a container image of the Debian package, in build/
 
 record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
 	@scripts/generate/status-fields
-	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
-	@ZMQNET_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
-	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
+	@ZN_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
+	@ZN_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
+	@ZN_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
 
 record-release: bootstrap built  ## data directories and backups of this release, which all later releases must open
 	@.venv/bin/python -B scripts/generate/release-data

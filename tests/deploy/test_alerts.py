@@ -111,7 +111,7 @@ def promtool(*args, **kwargs):
     done = proc.run(
         env.ROOT / "scripts/check/promtool",
         *args,
-        extra_env={"ZMQNET_BUILD": str(env.BUILD)},
+        extra_env={"ZN_BUILD": str(env.BUILD)},
         seconds=60,
         **kwargs,
     )

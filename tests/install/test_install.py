@@ -186,7 +186,7 @@ def _declarations():
 def test_released_declarations_are_kept():
     """Programs that were written for a release compile, and its replicas read the messages."""
     path = env.ROOT / "tests" / "recorded" / "api.txt"
-    if "ZMQNET_RECORD" in os.environ:
+    if "ZN_RECORD" in os.environ:
         path.write_text("\n".join(_declarations()) + "\n")
     now = {line: set(re.split("[{},;]", line)) for line in _declarations()}
 

@@ -14,7 +14,7 @@ from support.smoke import smoke
 from support.wait import wait_until
 from support.web import Web
 
-COMMAND = [*os.environ.get("ZMQNET_EMULATOR", "").split(), env.ZMQNET]
+COMMAND = [*os.environ.get("ZN_EMULATOR", "").split(), env.ZMQNET]
 
 pytestmark = pytest.mark.limit(120)
 

@@ -8,14 +8,14 @@ import pathlib
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = ROOT / os.environ.get("ZMQNET_BUILD", os.environ.get("BUILD", "build"))
-ZMQNET = ROOT / os.environ.get("ZMQNET_COMMAND", BUILD / "zmqnet")
+BUILD = ROOT / os.environ.get("ZN_BUILD", os.environ.get("BUILD", "build"))
+ZMQNET = ROOT / os.environ.get("ZN_COMMAND", BUILD / "zmqnet")
 
 # Multiplies every time limit; sanitizer builds and slow machines set a value above 1.
-SCALE = float(os.environ.get("ZMQNET_TEST_SCALE", "1"))
+SCALE = float(os.environ.get("ZN_TEST_SCALE", "1"))
 
 # `scripts/check/faults --strict`: nothing else runs on this machine, so times can be compared.
-STRICT = "ZMQNET_FAULTS_STRICT" in os.environ
+STRICT = "ZN_FAULTS_STRICT" in os.environ
 
 # Deadlines only catch hangs, so they are several times as long if other programs may use the
 # machine.

@@ -19,7 +19,7 @@ from support.load import Load, MAJORITY, REST_S
 from support.wait import wait_until
 
 COORDINATORS = ("alpha", "bravo")
-FULL = os.environ.get("ZMQNET_FAULTS") == "full"  # the long form: `make faults`
+FULL = os.environ.get("ZN_FAULTS") == "full"  # the long form: `make faults`
 ASKED_LEAST = 800 if STRICT else 400 if FULL else 80  # at each coordinator, in each phase
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The npm package, from its file, in an empty project. `make platforms` names the portable one in ZMQNET_NPM_PACKAGE."""
+"""The npm package, from its file, in an empty project. `make platforms` names the portable one in ZN_NPM_PACKAGE."""
 
 import json
 import os
@@ -10,7 +10,7 @@ import pytest
 from support import env, needs, nodejs, ports, proc
 from support.mesh import Mesh
 
-PORTABLE = os.environ.get("ZMQNET_NPM_PACKAGE")
+PORTABLE = os.environ.get("ZN_NPM_PACKAGE")
 pytestmark = pytest.mark.skipif(
     env.sanitizers() != "", reason="Node.js cannot load a sanitized library"
 )

@@ -61,7 +61,7 @@ def test_node_case(file, title, needs_modules):
             nodejs.tree() / "sdk/node/tests" / file,
             extra_env={
                 "TMPDIR": str(mesh.dir),
-                "ZMQNET_TEST_PORTS": ",".join(map(str, ports.take(3))),
+                "ZN_TEST_PORTS": ",".join(map(str, ports.take(3))),
             },
         )
         code = process.wait(60)

@@ -5,7 +5,7 @@ import os
 import pathlib
 import re
 
-VARIABLE = "ZMQNET_TEST_MUTANT"
+VARIABLE = "ZN_TEST_MUTANT"
 DIRECTORY = pathlib.Path(__file__).parent / "mutants"
 
 

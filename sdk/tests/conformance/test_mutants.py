@@ -29,7 +29,7 @@ def test_a_scenario_catches_the_mutant(name):
     result = proc.run(
         *(sys.executable, "-m", "pytest", "-x", "-q", "--tb=short", "-k", language),
         mutant.DIRECTORY.parent / test,
-        extra_env={mutant.VARIABLE: name, "ZMQNET_BUILD": str(env.BUILD)},
+        extra_env={mutant.VARIABLE: name, "ZN_BUILD": str(env.BUILD)},
         seconds=280,
     )
     assert re.search(r"(?m)^1 failed", result.out), result

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Clients whose ZeroMQ is not built on libzmq. scripts/check/platforms builds a relay, and names it in ZMQNET_RELAY:
+"""Clients whose ZeroMQ is not built on libzmq. scripts/check/platforms builds a relay, and names it in ZN_RELAY:
 
     relay req|dealer ENDPOINT FILE...
 
@@ -38,7 +38,7 @@ def test_each_request_gets_its_own_receipt(sort, tmp_path):
 
     with Mesh() as mesh:
         done = run(
-            *shlex.split(os.environ["ZMQNET_RELAY"]),
+            *shlex.split(os.environ["ZN_RELAY"]),
             sort,
             mesh.endpoint("bravo"),
             *paths.values(),

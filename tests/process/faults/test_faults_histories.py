@@ -25,7 +25,7 @@ from support.wait import wait_until
 NAMES = 3  # of values, in a history
 OPS = 60  # completed by all clients together in each phase
 RESULTS = {"(none)": None, "unknown": UNKNOWN, "": UNKNOWN}  # "": the client has exited
-SAVE_IN = os.environ.get("ZMQNET_HISTORIES")  # a directory, which `make faults` gives to Porcupine
+SAVE_IN = os.environ.get("ZN_HISTORIES")  # a directory, which `make faults` gives to Porcupine
 
 
 class Client(threading.Thread):

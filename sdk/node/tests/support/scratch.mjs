@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 // pytest reserves ports, because it runs tests in parallel. Otherwise the kernel chooses them.
-const reservedPorts = process.env.ZMQNET_TEST_PORTS?.split(",") ?? [];
+const reservedPorts = process.env.ZN_TEST_PORTS?.split(",") ?? [];
 const directories = [];
 
 process.on("exit", () => {

@@ -1768,7 +1768,7 @@ CASE(bytes_are_those_recorded)
     print_file(file, "snapshot-24");
     print_bytes(file, "message", message, zn_raft_message_bytes(&m));
     fclose(file);
-    bool records = getenv("ZMQNET_RECORD") != NULL;
+    bool records = getenv("ZN_RECORD") != NULL;
     file = fopen("tests/recorded/log.txt", records ? "w" : "r");
     assert_non_null(file);
     if (records)

@@ -110,7 +110,7 @@ static struct zn_shard_report shard_report(void)
 
 TEST(bytes_are_those_recorded)
 {
-    is_recording = getenv("ZMQNET_RECORD") != NULL;
+    is_recording = getenv("ZN_RECORD") != NULL;
     file = fopen("tests/recorded/protocols.txt", is_recording ? "w" : "r");
     assert_non_null(file);
 
