@@ -47,7 +47,7 @@ spec:
         app.kubernetes.io/name: zmqnet
     spec:
       automountServiceAccountToken: false
-      # A Service named zmqnet-something would set ZMQNET_* variables, which are read as options.
+      # A Service named zmqnet-something would set ZMQNET_* variables, of which each replica would warn.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

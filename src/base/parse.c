@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Strict parsing of numbers, durations and sizes, and the UTF-8 check. No state; any thread; the
- * locale does not matter.
+ * Parses numbers, durations, sizes and flags, and checks UTF-8. No state; any thread; the locale
+ * does not matter.
  *
- * strtoull() accepts spaces, signs, and anything behind the number, which turns a typing error into
- * a setting. So the whole text must match here.
+ * strtoull() accepts signs, and anything behind the number, which turns a typing error into a
+ * setting. So the whole text must match here.
  */
 #include "base/parse.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <limits.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -37,63 +38,129 @@ int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
     return 0;
 }
 
+#define WHITE_SPACE " \t\r\n\v\f"
+
+bool zn_parse_text(const char *text, char *out, size_t capacity)
+{
+    if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
+        text += 3;
+    text += strspn(text, WHITE_SPACE);
+    size_t n = strlen(text);
+    while (n > 0 && strchr(WHITE_SPACE, text[n - 1]))
+        n--;
+    const bool fits = n < capacity;
+    n = fits ? n : capacity - 1;
+    memcpy(out, text, n);
+    out[n] = '\0';
+    return fits;
+}
+
+/* Whether the n bytes of `word` are one of `words`, in any letter case. `words` are in lower case,
+ * and are separated by single spaces. strncasecmp() would depend on the locale. */
+static bool is_one_of(const char *word, size_t n, const char *words)
+{
+    for (;; words += strcspn(words, " ") + 1) {
+        size_t i = 0;
+        while (i < n && words[i] != ' ' &&
+               words[i] == (word[i] >= 'A' && word[i] <= 'Z' ? word[i] - 'A' + 'a' : word[i]))
+            i++;
+        if (i == n && (words[i] == ' ' || words[i] == '\0'))
+            return true;
+        if (!strchr(words, ' '))
+            return false;
+    }
+}
+
+int zn_parse_flag(const char *text, bool *out)
+{
+    const bool is_yes = is_one_of(text, strlen(text), "1 yes y true on");
+    if (!is_yes && !is_one_of(text, strlen(text), "0 no n false off"))
+        return ZMQNET_EINVAL;
+    *out = is_yes;
+    return 0;
+}
+
+struct unit {
+    const char *names; /* for is_one_of() */
+    uint64_t value;
+};
+
+/* Reads a number with an optional fraction, and then one of the units from *unit on. Moves *text
+ * behind them, and *unit behind the unit that was used. The result is rounded down. */
+static bool parse_quantity(const char **text, const struct unit **unit, uint64_t *out)
+{
+    uint64_t whole = 0;
+    if (**text != '.' && !parse_digits(text, &whole))
+        return false;
+    const char *fraction = *text + (**text == '.');
+    size_t digits_n = strspn(fraction, "0123456789");
+    if (**text == '.' && digits_n == 0)
+        return false;
+    const char *name = fraction + digits_n + strspn(fraction + digits_n, " ");
+    const size_t name_bytes = strcspn(name, "0123456789. ");
+    while ((*unit)->names && !is_one_of(name, name_bytes, (*unit)->names))
+        (*unit)++;
+    if (!(*unit)->names)
+        return false;
+    const uint64_t value = (*unit)++->value;
+    /* Long multiplication from the last digit on, which is exact for any number of digits. */
+    uint64_t part = 0;
+    while (digits_n-- > 0)
+        part = (part + (uint64_t)(fraction[digits_n] - '0') * value) / 10;
+    *text = name + name_bytes;
+    return !ckd_mul(out, whole, value) && !ckd_add(out, *out, part);
+}
+
 int zn_parse_duration_us(const char *text, uint64_t *out)
 {
-    static const struct {
-        const char *name;
-        uint64_t us;
-    } units[] = {{"d", 86400000000}, {"h", 3600000000}, {"m", 60000000},
-                 {"s", 1000000},     {"ms", 1000},      {"us", 1}};
-    const size_t units_n = sizeof units / sizeof *units;
+    static const struct unit units[] = {
+        {"w week weeks", 604'800'000'000},
+        {"d day days", 86'400'000'000},
+        {"h hr hrs hour hours", 3'600'000'000},
+        {"m min mins minute minutes", 60'000'000},
+        {"s sec secs second seconds", 1'000'000},
+        {"ms msec millisecond milliseconds", 1000},
+        {"us usec \u00b5s \u03bcs microsecond microseconds", 1},
+        {},
+    };
+    const struct unit *unit = units;
     uint64_t sum = 0;
-    uint64_t n;
-    size_t unit = 0; /* the next number has this one, or a shorter one */
-    if (strcmp(text, "0") == 0) {
-        *out = 0;
-        return 0;
+    const char *m = strchr(text, 'M');
+    if (m && (m[1] == '\0' || strchr("0123456789 ", m[1]))) /* to systemd, "1M" is a month */
+        return ZMQNET_EINVAL;
+    for (bool has_more = strcmp(text, "0") != 0; has_more;) {
+        uint64_t n;
+        if (!parse_quantity(&text, &unit, &n) || ckd_add(&sum, sum, n))
+            return ZMQNET_EINVAL;
+        has_more = *text != '\0';
+        text += strspn(text, " ");
     }
-    do {
-        if (!parse_digits(&text, &n))
-            return ZMQNET_EINVAL;
-        size_t letters = strcspn(text, "0123456789");
-        while (unit < units_n && (strlen(units[unit].name) != letters ||
-                                  strncmp(text, units[unit].name, letters) != 0))
-            unit++;
-        if (unit == units_n)
-            return ZMQNET_EINVAL;
-        if (__builtin_mul_overflow(n, units[unit].us, &n) || __builtin_add_overflow(sum, n, &sum))
-            return ZMQNET_EINVAL;
-        unit++;
-        text += letters;
-    } while (*text != '\0');
     *out = sum;
     return 0;
 }
 
 int zn_parse_size(const char *text, uint64_t *out)
 {
-    static const char units[] = "KMG";
+    static const struct unit units[] = {
+        {"t tb ti tib", 1ull << 40}, {"g gb gi gib", 1 << 30}, {"m mb mi mib", 1 << 20},
+        {"k kb ki kib", 1 << 10},    {"b byte bytes", 1},      {},
+    };
+    const struct unit *unit = units;
     uint64_t n;
-    unsigned shift = 0;
-    if (!parse_digits(&text, &n))
+    if (zn_parse_u64(text, 0, UINT64_MAX, out) == 0)
+        return 0;
+    if (!parse_quantity(&text, &unit, &n) || *text != '\0')
         return ZMQNET_EINVAL;
-    const char *unit = *text != '\0' ? strchr(units, *text) : NULL;
-    if (unit) {
-        shift = 10 * (unsigned)(unit - units + 1);
-        text++;
-    }
-    if (*text != '\0' || n > UINT64_MAX >> shift)
-        return ZMQNET_EINVAL;
-    *out = n << shift;
+    *out = n;
     return 0;
 }
 
 int zn_parse_quorum(const char *text, int *out)
 {
     uint64_t n;
-    if (strcmp(text, "all") == 0)
+    if (is_one_of(text, strlen(text), "all"))
         *out = ZMQNET_QUORUM_ALL;
-    else if (strcmp(text, "majority") == 0)
+    else if (is_one_of(text, strlen(text), "majority"))
         *out = ZMQNET_QUORUM_MAJORITY;
     else if (zn_parse_u64(text, 1, INT_MAX, &n) == 0)
         *out = (int)n;

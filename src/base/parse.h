@@ -5,15 +5,23 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The whole text must match, without sign, spaces or overflow. Each function returns 0 and sets
- * *out, or returns ZMQNET_EINVAL and leaves *out unchanged. */
+/* Copies `text` without the white space around it, and without a byte order mark. Returns false if
+ * the copy was cut off. */
+[[nodiscard]] bool zn_parse_text(const char *text, char *out, size_t capacity);
 
+/* In the next functions, the whole text must match, without a sign, surrounding white space or an
+ * overflow. Words and units may have any letter case. Each function returns 0 and sets *out, or
+ * returns ZMQNET_EINVAL and leaves *out unchanged. */
+
+/* Parses yes or no. */
+int zn_parse_flag(const char *text, bool *out);
+#define ZN_FLAG_WORDS "1, yes, true or on, or else 0, no, false or off"
 /* Parses a decimal number between `min` and `max`. */
 int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
-/* Parses a duration such as "250us", "2s", "400ms", "1m30s", "1h" or "0" into microseconds. Units
- * must appear in the order d, h, m, s, ms, us. */
+/* Parses a duration such as "250us", "1.5s", "1min", "1h 30m", "2 days" or "0" into microseconds.
+ * Longer units must come first. */
 int zn_parse_duration_us(const char *text, uint64_t *out);
-/* Parses a size such as "32", "64K", "1M" or "1G" into bytes. The suffixes are powers of 1024. */
+/* Parses a size such as "32", "64K", "1MB" or "1.5 GiB" into bytes. Units are powers of 1024. */
 int zn_parse_size(const char *text, uint64_t *out);
 /* Parses a quorum, which is "all", "majority" or a number, into a value for the `quorum` of struct
  * zmqnet_call. */

@@ -238,6 +238,34 @@ int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct
     return rc;
 }
 
+/* Files that cannot be read count as data. Opening the machine then reports them. */
+static bool has_data(const char *dir)
+{
+    struct zmqnet_diag unread;
+    struct zn_log_names logs;
+    struct zn_machine_state *state = calloc(1, sizeof *state);
+    if (!state)
+        return false;
+    const int rc = zn_state_load(state, dir, &unread);
+    const bool has_cluster = rc < 0 || (rc == 0 && state->standing != ZN_UNJOINED);
+    zn_state_clear(state);
+    free(state);
+    return has_cluster || zn_fs_access(zn_path_in(dir, ZN_MANIFEST_NAME).text) == 0 ||
+           zn_machine_list_logs(zn_path_in(dir, ZN_MACHINE_LOGS).text, &logs, &unread) != 0 ||
+           logs.n > 0;
+}
+
+int zn_machine_check_without_token(const char *dir, const char *absence, struct zmqnet_diag *diag)
+{
+    if (has_data(dir))
+        return 0;
+    return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
+                                 " has no data, and %s. To join a cluster, set ZMQNET_JOIN to a "
+                                 "token from `zmqnet cluster invite`. To start a new cluster, set "
+                                 "ZMQNET_CREATE=1",
+                                 absence);
+}
+
 int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
                             struct zmqnet_diag *diag)
 {

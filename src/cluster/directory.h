@@ -61,6 +61,10 @@ int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names
 /* Returns false if the directory has a file that no log has created, or cannot be listed. */
 bool zn_machine_has_only_own_files(const char *log_dir);
 
+/* Fails if the directory has no data, because the machine was meant to join a cluster, and would
+ * create one instead. `absence` says why there is no token. Changes nothing. */
+int zn_machine_check_without_token(const char *dir, const char *absence, struct zmqnet_diag *diag);
+
 /* Returns whether the directory has a machine that cannot continue under a peers file, because it
  * has other machines or clients, or must still tell other machines of its recovery. */
 bool zn_machine_is_bound(const char *dir);

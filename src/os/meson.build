@@ -4,6 +4,7 @@ sources = {
   'address.c': ['cold', 'portable'],
   'clock.c': [],
   'entropy.c': [],
+  'environment.c': ['cold', 'portable'],
   'file.c': ['cold', 'portable'],
   'fork.c': [],
   'fs.c': [],

@@ -17,7 +17,7 @@ static atomic_bool is_catching;
 static atomic_int catching_pid, signal_fd = -1;
 static atomic_int handlers_n; /* the handlers that are running in any thread */
 
-const char *zn_program_variable(const char *name) { return getenv(name); }
+char *const *zn_program_environment(void) { return environ; }
 
 void zn_program_host_name(char *name, size_t size)
 {

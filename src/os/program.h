@@ -7,8 +7,8 @@
 
 #include <stddef.h>
 
-/* getenv(). */
-const char *zn_program_variable(const char *name);
+/* environ(7), for os/environment.h. */
+char *const *zn_program_environment(void);
 /* gethostname() into a buffer of `size` bytes. The name is "" if it is unknown. */
 void zn_program_host_name(char *name, size_t size);
 /* Writes a line to standard error, with one write(). Errors are ignored. */

@@ -6,6 +6,7 @@
 
 #include "base/abi.h"
 #include "base/errors.h"
+#include "cluster/directory.h"
 #include "log/host/log.h"
 #include "mesh/api/update.h"
 #include "os/poller.h"
@@ -106,12 +107,6 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
     return zn_reload_files(node, force, diag, settings->peers, or_null(settings->key));
 }
 
-static const char *get_variable(const char *name, void *arg)
-{
-    (void)arg;
-    return zn_program_variable(name);
-}
-
 /* ---- opening ---- */
 
 static int find_settings(struct service *service, const struct zmqnet_raft_options *log,
@@ -119,7 +114,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
                          const struct zmqnet_options *node, struct zmqnet_diag *diag)
 {
     struct zn_service_settings *settings = &service->settings;
-    const struct zn_environment environment = {get_variable, NULL};
+    char *const *variables = zn_program_environment();
     struct zn_service_names program = {0};
     const struct zn_service_options given = {
         .peers = options->peers,
@@ -136,13 +131,15 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
     };
     if (zn_service_names_add(&program, log->program, diag) != 0 ||
         zn_service_names_add(&service->names, log->name ? log->name : log->program, diag) != 0 ||
-        zn_service_find_settings(settings, &given, environment, diag) != 0 ||
-        zn_service_find_log_defaults(&service->defaults, environment, diag) != 0)
+        zn_service_find_settings(settings, &given, variables, diag) != 0 ||
+        zn_service_find_log_defaults(&service->defaults, variables, diag) != 0)
         return diag->code;
     if (!settings->name[0] && !settings->is_managed)
         return zn_error_set_for_path(diag, ZMQNET_ECONFIG, settings->peers,
                                      ": the replica's name is missing. Set ZMQNET_NAME to the name "
                                      "of a replica in that file");
+    if (settings->warning.text[0])
+        print_line(service, "environment", settings->warning.text);
     if (settings->ignores_peers)
         print_line(service, "warning",
                    "this is a new service with a single replica, which ignores ./peers.json. To "
@@ -164,7 +161,7 @@ static int open_machine(struct service *service, const struct zmqnet_options *op
     struct zn_service_settings *settings = &service->settings;
     const struct zmqnet_cluster_options cluster = {
         .dir = settings->dir,
-        .create = true,
+        .create = settings->create,
         .join = settings->join,
         .set_aside = settings->set_aside,
         .advertise = settings->advertise,
@@ -252,6 +249,8 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
         zn_task_pool_on_failure(service->pool, on_release_failure, service);
     if (rc == 0)
         rc = open_log(service, log, data_dir, diag);
+    if (rc == 0 && !service->settings.is_managed)
+        zn_machine_dissolve(service->settings.dir);
     if (rc == 0 && options.core)
         rc = zn_task_pool_attach(service->pool, service->shown.raft,
                                  options.core->paused || service->defaults.is_paused, diag);

@@ -3,52 +3,34 @@
 
 #include <errno.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/errors.h"
 #include "cluster/directory.h"
 #include "log/backup/schedule.h"
 #include "mesh/peers/managed.h"
+#include "os/environment.h"
 #include "os/file.h"
 #include "os/fs.h"
 
-/* After the first failure, the functions that take a reader do nothing. */
-struct reader {
-    struct zn_environment environment;
-    struct zmqnet_diag *diag;
-};
-
-static const char *find_value(struct reader *reader, const char *given, const char *variable)
-{
-    if (reader->diag->code != 0)
-        return NULL;
-    if (given && given[0])
-        return given;
-    const char *value =
-        variable ? reader->environment.get(variable, reader->environment.arg) : NULL;
-    return value && value[0] ? value : NULL;
-}
-
-static void read_text(struct reader *reader, char text[PATH_MAX], const char *given,
+/* `variable` may be null. */
+static void read_text(struct zn_environment *environment, char text[PATH_MAX], const char *given,
                       const char *variable)
 {
-    const char *value = find_value(reader, given, variable);
-    if (value && snprintf(text, PATH_MAX, "%s", value) >= PATH_MAX)
-        zn_error_set(reader->diag, ZMQNET_ECONFIG, "\"%.60s...\" is too long", value);
+    if (given && given[0]) {
+        if (snprintf(text, PATH_MAX, "%s", given) >= PATH_MAX)
+            zn_error_set(&environment->error, ZMQNET_ECONFIG, "\"%.60s...\" is too long", given);
+    } else if (variable) {
+        zn_environment_text(environment, variable, text);
+    }
 }
 
-static void read_path(struct reader *reader, char path[PATH_MAX], const char *given,
+static void read_path(struct zn_environment *environment, char path[PATH_MAX], const char *given,
                       const char *variable)
 {
-    const char *value = find_value(reader, given, variable);
-    if (value && zn_file_absolute(value, path) != 0)
-        zn_error_set_for_path(reader->diag, ZMQNET_ECONFIG, value, ": %s", strerror(errno));
-}
-
-static bool read_flag(struct reader *reader, const char *variable)
-{
-    const char *value = find_value(reader, NULL, variable);
-    return value && strcmp(value, "0") != 0 && strcasecmp(value, "false") != 0;
+    char value[PATH_MAX] = "";
+    read_text(environment, value, given, variable);
+    if (environment->error.code == 0 && value[0] && zn_file_absolute(value, path) != 0)
+        zn_error_set_for_path(&environment->error, ZMQNET_ECONFIG, value, ": %s", strerror(errno));
 }
 
 /* ---- what the services share ---- */
@@ -91,7 +73,7 @@ static void choose_managed(struct zn_service_settings *settings, bool is_client)
 }
 
 /* For a replica of a peers file. Its directory may have been that of a cluster of one. */
-static int leave_cluster(const struct zn_service_settings *settings, struct zmqnet_diag *diag)
+static int check_under_peers(const struct zn_service_settings *settings, struct zmqnet_diag *diag)
 {
     if (settings->join[0] || settings->advertise[0])
         return zn_error_set_for_path(
@@ -104,7 +86,6 @@ static int leave_cluster(const struct zn_service_settings *settings, struct zmqn
             " belongs to a managed cluster that has other machines or clients, so it "
             "cannot continue under a peers file. Start it without a peers "
             "file, or restore a backup in another directory");
-    zn_machine_dissolve(settings->dir);
     return 0;
 }
 
@@ -126,30 +107,52 @@ static void find_key(struct zn_service_settings *settings)
         settings->key[0] = '\0';
 }
 
-int zn_service_find_settings(struct zn_service_settings *settings,
-                             const struct zn_service_options *options,
-                             struct zn_environment environment, struct zmqnet_diag *diag)
+/* Leaves `token->absence` set if a machine without data must not create a cluster. */
+static void read_join(struct zn_service_settings *settings, const char *given,
+                      struct zn_environment *environment, struct zn_given_token *token)
 {
-    struct reader reader = {environment, diag};
-    memset(settings, 0, sizeof *settings);
-    *diag = (struct zmqnet_diag){0};
-    read_text(&reader, settings->name, options->name, "ZMQNET_NAME");
-    read_path(&reader, settings->peers, options->peers, "ZMQNET_PEERS");
-    if (!settings->peers[0])
-        read_path(&reader, settings->peers, NULL, "PEERS_PATH");
-    read_path(&reader, settings->dir, options->data_dir, "ZMQNET_DATA");
-    read_path(&reader, settings->key, options->key, "ZMQNET_KEY");
-    read_text(&reader, settings->listen, options->listen, "ZMQNET_LISTEN");
-    read_text(&reader, settings->http, options->http, "ZMQNET_HTTP");
-    read_path(&reader, settings->http_token, options->http_token, "ZMQNET_HTTP_TOKEN");
-    read_text(&reader, settings->advertise, options->advertise, "ZMQNET_ADVERTISE");
-    settings->set_aside = options->set_aside || read_flag(&reader, "ZMQNET_SET_ASIDE");
-    /* A token that is cut off counts as mistyped. read_text() would cite it in its error. */
-    const char *join = find_value(&reader, options->join, "ZMQNET_JOIN");
-    snprintf(settings->join, sizeof settings->join, "%s", join ? join : "");
+    zn_environment_token(environment, given, nullptr, token);
+    stpcpy(settings->join, token->text);
+    /* A machine whose join has failed must not fall back to a cluster of its own. */
+    settings->create = !token->text[0];
+    if (token->text[0] || zn_environment_flag(environment, "ZMQNET_CREATE", !token->absence[0]))
+        token->absence[0] = '\0';
+    else if (!token->absence[0])
+        stpcpy(token->absence, "ZMQNET_CREATE says no");
+}
 
+int zn_service_find_settings(struct zn_service_settings *settings,
+                             const struct zn_service_options *options, char *const *variables,
+                             struct zmqnet_diag *diag)
+{
+    struct zn_environment environment = {.entries = variables};
+    const struct zn_environment_reader reader = {.runs_replica = !options->is_client};
+    struct zn_given_token token = {};
+    memset(settings, 0, sizeof *settings);
+    zn_environment_check_names(&environment, reader, &settings->warning);
+    read_text(&environment, settings->name, options->name, "ZMQNET_NAME");
+    read_path(&environment, settings->peers, options->peers, "ZMQNET_PEERS");
+    if (!settings->peers[0])
+        read_path(&environment, settings->peers, NULL, "PEERS_PATH");
+    read_path(&environment, settings->dir, options->data_dir, "ZMQNET_DATA");
+    read_path(&environment, settings->key, options->key, "ZMQNET_KEY");
+    read_text(&environment, settings->listen, options->listen, "ZMQNET_LISTEN");
+    read_text(&environment, settings->http, options->http, "ZMQNET_HTTP");
+    read_path(&environment, settings->http_token, options->http_token, "ZMQNET_HTTP_TOKEN");
+    read_text(&environment, settings->advertise, options->advertise, "ZMQNET_ADVERTISE");
+    settings->set_aside =
+        zn_environment_flag(&environment, "ZMQNET_SET_ASIDE", false) || options->set_aside;
+    if (options->is_client)
+        settings->warning.text[0] = '\0';
+    else
+        read_join(settings, options->join, &environment, &token);
+    settings->names_only_dir = settings->dir[0] && !settings->peers[0] && !settings->key[0];
+
+    *diag = environment.error;
     if (diag->code == 0 && !settings->dir[0])
         zn_service_find_directory(settings->dir, options->services, diag);
+    if (diag->code == 0 && token.absence[0] && !settings->peers[0])
+        zn_machine_check_without_token(settings->dir, token.absence, diag);
     if (diag->code != 0)
         return diag->code;
 
@@ -170,32 +173,32 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     if (settings->is_managed)
         return 0;
     if (!settings->peers[0])
-        read_path(&reader, settings->peers, "peers.json", NULL);
+        read_path(&environment, settings->peers, "peers.json", NULL);
+    *diag = environment.error;
     if (diag->code == 0 && settings->name[0] && !settings->key[0])
         find_key(settings);
-    return diag->code != 0 || options->is_client ? diag->code : leave_cluster(settings, diag);
+    return diag->code != 0 || options->is_client ? diag->code : check_under_peers(settings, diag);
 }
 
 /* ---- what each log has ---- */
 
-int zn_service_find_log_defaults(struct zn_log_defaults *defaults,
-                                 struct zn_environment environment, struct zmqnet_diag *diag)
+int zn_service_find_log_defaults(struct zn_log_defaults *defaults, char *const *variables,
+                                 struct zmqnet_diag *diag)
 {
-    struct reader reader = {environment, diag};
+    struct zn_environment environment = {.entries = variables};
     struct zmqnet_diag why;
-    char dir[PATH_MAX];
+    char backups[PATH_MAX], dir[PATH_MAX];
     memset(defaults, 0, sizeof *defaults);
-    *diag = (struct zmqnet_diag){0};
-    defaults->replace = read_flag(&reader, "ZMQNET_REPLACE");
-    defaults->restore_as_copy = read_flag(&reader, "ZMQNET_RESTORE_AS_COPY");
-    defaults->is_paused = read_flag(&reader, "ZMQNET_PAUSED");
-    read_path(&reader, defaults->restore, NULL, "ZMQNET_RESTORE");
-    const char *backups = find_value(&reader, NULL, "ZMQNET_BACKUPS");
-    if (!backups)
-        return diag->code;
-    if (zn_backup_schedule_parse(backups, dir, &defaults->backups, &why) != 0)
-        return zn_error_set(diag, ZMQNET_ECONFIG, "ZMQNET_BACKUPS: %s", why.text);
-    defaults->backups.dir = defaults->backups_dir;
-    read_path(&reader, defaults->backups_dir, dir, NULL);
+    defaults->replace = zn_environment_flag(&environment, "ZMQNET_REPLACE", false);
+    defaults->restore_as_copy = zn_environment_flag(&environment, "ZMQNET_RESTORE_AS_COPY", false);
+    defaults->is_paused = zn_environment_flag(&environment, "ZMQNET_PAUSED", false);
+    read_path(&environment, defaults->restore, NULL, "ZMQNET_RESTORE");
+    if (zn_environment_text(&environment, "ZMQNET_BACKUPS", backups)) {
+        if (zn_backup_schedule_parse(backups, dir, &defaults->backups, &why) != 0)
+            return zn_error_set(diag, ZMQNET_ECONFIG, "ZMQNET_BACKUPS: %s", why.text);
+        defaults->backups.dir = defaults->backups_dir;
+        read_path(&environment, defaults->backups_dir, dir, NULL);
+    }
+    *diag = environment.error;
     return diag->code;
 }

@@ -15,7 +15,8 @@
  *   directory.c  the directory of a service
  *   operator.c   sends the requests of the tools to a service
  *
- * The functions block, and return 0 or the code of `diag`.
+ * The functions block, change no file, and return 0 or the code of `diag`. `variables` is in the
+ * form of environ(7). It is a parameter because a worker thread of Node.js has its own variables.
  */
 #ifndef ZN_SERVICE_SETTINGS_H
 #define ZN_SERVICE_SETTINGS_H
@@ -25,14 +26,8 @@
 #include "service/directory.h"
 #include "zmqnet_raft.h"
 
-/* `get` returns the value of a variable, which must stay valid until the next call, or NULL. A
- * worker thread of Node.js has an environment of its own. */
-struct zn_environment {
-    const char *(*get)(const char *name, void *arg);
-    void *arg;
-};
-
-/* What the program has passed to open(). NULL and "" select the default. */
+/* What the program has passed to open(). NULL and "" select the default, except that a
+ * `join` of "" is a token that is missing. */
 struct zn_service_options {
     const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *join, *advertise;
     bool set_aside;
@@ -50,7 +45,7 @@ struct zn_service_settings {
      * directory, which is used only in messages. */
     bool is_managed;
     char join[PATH_MAX], advertise[PATH_MAX]; /* for struct zmqnet_cluster_options */
-    bool set_aside;
+    bool set_aside, create;
     /* A new cluster of one is about to start although ./peers.json exists. That is probably a
      * mistake, so the caller warns. */
     bool ignores_peers;
@@ -61,12 +56,16 @@ struct zn_service_settings {
      * through the socket, and the replica supplies the peers file. `peers` is then the directory,
      * and is used only in messages. */
     bool asks_for_peers;
+    /* An option or a variable names the directory, and none names a peers file or a key. */
+    bool names_only_dir;
+    struct zmqnet_diag warning; /* for the caller to log, unless its text is "" */
 };
 
-/* For a replica of a peers file, this also deletes a managed cluster of one in its directory. */
+/* If the settings are those of a replica of a peers file, the caller opens that replica, and then
+ * calls zn_machine_dissolve(), because the directory may have been that of a cluster of one. */
 int zn_service_find_settings(struct zn_service_settings *settings,
-                             const struct zn_service_options *options,
-                             struct zn_environment environment, struct zmqnet_diag *diag);
+                             const struct zn_service_options *options, char *const *variables,
+                             struct zmqnet_diag *diag);
 
 /* What the environment says about each log for which the program does not set these options. */
 struct zn_log_defaults {
@@ -76,7 +75,7 @@ struct zn_log_defaults {
     char backups_dir[PATH_MAX];
 };
 
-int zn_service_find_log_defaults(struct zn_log_defaults *defaults,
-                                 struct zn_environment environment, struct zmqnet_diag *diag);
+int zn_service_find_log_defaults(struct zn_log_defaults *defaults, char *const *variables,
+                                 struct zmqnet_diag *diag);
 
 #endif

@@ -14,7 +14,7 @@
 #define WORDS_MAX 64
 
 static char program[] = "zmqnet", peers_default[] = "peers.json";
-static char *words[WORDS_MAX + 2], *variables[WORDS_MAX];
+static char *words[WORDS_MAX + 2], *variables[WORDS_MAX + 1];
 static const char *given[WORDS_MAX + 2]; /* the words before the parser moves them */
 static int words_n, variables_n;
 
@@ -31,17 +31,8 @@ static void read_lines(char *text)
         else
             words[words_n++] = line;
     }
-    words[words_n] = NULL;
+    words[words_n] = variables[variables_n] = NULL;
     memcpy(given, words, sizeof given);
-}
-
-static char *variable(const char *name)
-{
-    size_t n = strlen(name);
-    for (int i = 0; i < variables_n; i++)
-        if (strncmp(variables[i], name, n) == 0 && variables[i][n] == '=')
-            return variables[i] + n + 1;
-    return NULL;
 }
 
 /* ---- what came out ---- */
@@ -61,7 +52,7 @@ static bool is_given(const char *value, const struct zn_option *row)
         if (lies_in(value, given[i]))
             return true;
     for (int i = 0; i < variables_n; i++)
-        if (lies_in(value, variables[i]))
+        if (strstr(variables[i], value))
             return true;
     return false;
 }
@@ -126,7 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     if (n > 0)
         memcpy(text, in.at, n);
     read_lines(text);
-    int rc = zn_options_parse(words_n, words, variable, &options, &problem);
+    int rc = zn_options_parse(words_n, words, variables, &options, &problem);
     if (rc == 0)
         options_check(&options);
     else

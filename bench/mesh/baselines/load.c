@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
@@ -23,7 +24,7 @@ int load_main(const struct zn_bench_system *system, int argc, char **argv)
     struct zn_options o;
     struct zn_problem problem;
     zn_output_init();
-    int code = zn_options_parse(argc, argv, getenv, &o, &problem);
+    int code = zn_options_parse(argc, argv, environ, &o, &problem);
     if (code != 0)
         zn_command_report(&o, &problem);
     if (code != 0 || o.verb != ZN_VERB_bench || o.rate > 0)

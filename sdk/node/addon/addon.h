@@ -87,6 +87,7 @@
     X(find_settings, findSettings)        /* services, options, variables */                       \
     X(find_log_defaults, findLogDefaults) /* variables */                                          \
     X(list_backups, listBackups)          /* directory, log: [{ name, size, timeUs, index }] */    \
+    X(dissolve_machine, dissolveMachine)  /* directory */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
     /* cluster.c; done(status, the result or the text of the error) follows */                     \
     X(operate, operate) /* operation, values, done */                                              \

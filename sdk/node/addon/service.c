@@ -1,24 +1,27 @@
 /* SPDX-License-Identifier: MIT */
 /* The settings and the directory of a service. */
 #include <stdlib.h>
+#include <string.h>
 
 #include <zmqnet_service.h>
 
 #include "addon.h"
+#include "cluster/directory.h"
 #include "service/settings.h"
 
-/* process.env, which is not the environment of the process in a worker thread. */
-struct variables {
-    napi_env env;
-    napi_value object;
-    char value[PATH_MAX];
-};
-
-static const char *get_variable(const char *name, void *arg)
+/* Turns a Buffer of NUL-terminated "NAME=VALUE" into an environ(7), which the caller frees. Returns
+ * NULL if memory is short. */
+static char **to_variables(napi_env env, napi_value buffer)
 {
-    struct variables *variables = arg;
-    napi_env env = variables->env;
-    return js_to_text(env, js_get(env, variables->object, name), variables->value);
+    const struct js_span span = js_to_span(env, buffer);
+    char *text = (char *)span.data;
+    size_t n = 0;
+    for (size_t i = 0; i < span.bytes; i++)
+        n += text[i] == '\0';
+    char **variables = calloc(n + 1, sizeof *variables);
+    for (size_t i = 0; variables && i < n; i++, text += strlen(text) + 1)
+        variables[i] = text;
+    return variables;
 }
 
 static napi_value text_or_undefined(napi_env env, const char *text)
@@ -45,7 +48,6 @@ static int to_names(napi_env env, napi_value array, struct zn_service_names *nam
 napi_value addon_find_settings(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
-    struct variables variables = {.env = env, .object = arguments.at[2]};
     struct zn_service_names services;
     struct zn_service_settings found;
     struct zmqnet_diag diag = {0};
@@ -64,10 +66,11 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
         .is_client = js_to_bool(env, js_get(env, options, "isClient")),
         .services = &services,
     };
-    const struct zn_environment environment = {get_variable, &variables};
-    int rc = to_names(env, arguments.at[0], &services, &diag);
+    char **variables = to_variables(env, arguments.at[2]);
+    int rc = variables ? to_names(env, arguments.at[0], &services, &diag) : ZMQNET_ENOMEM;
     if (rc == 0)
-        rc = zn_service_find_settings(&found, &given, environment, &diag);
+        rc = zn_service_find_settings(&found, &given, variables, &diag);
+    free(variables);
     if (rc != 0)
         return js_check(env, rc, diag.text);
     napi_value settings = js_object(env);
@@ -82,6 +85,9 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
     js_set(env, settings, "join", text_or_undefined(env, found.join));
     js_set(env, settings, "advertise", text_or_undefined(env, found.advertise));
     js_set(env, settings, "setAside", js_bool(env, found.set_aside));
+    js_set(env, settings, "create", js_bool(env, found.create));
+    js_set(env, settings, "warning", text_or_undefined(env, found.warning.text));
+    js_set(env, settings, "namesOnlyDir", js_bool(env, found.names_only_dir));
     js_set(env, settings, "ignoresPeers", js_bool(env, found.ignores_peers));
     js_set(env, settings, "usesSocket", js_bool(env, found.uses_socket));
     js_set(env, settings, "asksForPeers", js_bool(env, found.asks_for_peers));
@@ -90,12 +96,13 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
 
 napi_value addon_find_log_defaults(napi_env env, napi_callback_info info)
 {
-    struct variables variables = {.env = env, .object = js_arguments(env, info).at[0]};
-    const struct zn_environment environment = {get_variable, &variables};
+    char **variables = to_variables(env, js_arguments(env, info).at[0]);
     struct zn_log_defaults found;
-    struct zmqnet_diag diag;
-    if (zn_service_find_log_defaults(&found, environment, &diag) != 0)
-        return js_check(env, diag.code, diag.text);
+    struct zmqnet_diag diag = {0};
+    int rc = variables ? zn_service_find_log_defaults(&found, variables, &diag) : ZMQNET_ENOMEM;
+    free(variables);
+    if (rc != 0)
+        return js_check(env, rc, diag.text);
     napi_value defaults = js_object(env);
     napi_value backups = js_undefined(env);
     if (found.backups.dir) {
@@ -124,6 +131,14 @@ napi_value addon_check_directory(napi_env env, napi_callback_info info)
     if (rc == 0)
         rc = zn_service_check_directory(dir, &services, &diag);
     return js_check(env, rc, diag.text);
+}
+
+napi_value addon_dissolve_machine(napi_env env, napi_callback_info info)
+{
+    const char *dir = JS_TO_TEXT(env, js_arguments(env, info).at[0]);
+    if (dir)
+        zn_machine_dissolve(dir);
+    return NULL;
 }
 
 struct backup_list {

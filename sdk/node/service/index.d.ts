@@ -640,7 +640,9 @@ export function index<K, Row, const Fields extends readonly (Path<Row> | `-${Pat
 /* ---- running and calling it ---- */
 
 /** The options of {@link open}. `$NAME` stands for an environment variable. The defaults of `join`,
- * `setAside` and `advertise` are `$ZMQNET_JOIN`, `$ZMQNET_SET_ASIDE` and `$ZMQNET_ADVERTISE`. */
+ * `setAside` and `advertise` are `$ZMQNET_JOIN`, `$ZMQNET_SET_ASIDE` and `$ZMQNET_ADVERTISE`.
+ * `$ZMQNET_JOIN_FILE` names a file with the token. A new machine whose token is empty refuses to
+ * start, and a misspelt variable is an error. */
 export interface OpenOptions extends JoinOptions {
     /** The path of the peers file. The default is `$ZMQNET_PEERS`, then `$PEERS_PATH`, and then
      * `peers.json` if that file exists and a replica name is given. A client may pass a file from

@@ -67,6 +67,12 @@ const RUN_TIMEOUT_MS = 10000;
 /* The replica may start here long after the program has changed its directory. */
 const absolute = (path) => path && resolve(path);
 
+/* For the addon. In a worker thread, process.env is not the environment of the process. */
+function variables() {
+    const entries = Object.entries(process.env).map(([name, value]) => `${name}=${value}\0`);
+    return Buffer.from(entries.join(""));
+}
+
 /* Checks the options, and returns what is particular to each service. */
 export function hostedOf(definitions, given = {}) {
     const byName = OF_EACH.filter((option) => isPlainObject(own(given ?? {}, option)));
@@ -74,7 +80,7 @@ export function hostedOf(definitions, given = {}) {
         for (const key of Object.keys(given[option]))
             if (!definitions.some(({ name }) => name === key))
                 throw new TypeError(`\`${option}\` has ${key}, which is not one of the services`);
-    const defaults = addon.findLogDefaults(process.env);
+    const defaults = addon.findLogDefaults(variables());
     const programs = new Set();
     return definitions.map((definition) => {
         const chosen = byName.map((option) => [option, own(given[option], definition.name)]);
@@ -114,7 +120,7 @@ export function settingsOf(hosted, given) {
     const { listen, http, httpToken, ...place } = addon.findSettings(
         hosted.map(({ program }) => program),
         ownOptions({ ...options, isClient }),
-        process.env,
+        variables(),
     );
     const { logLevel, stopSnapshotTimeout, readyTimeout } = options;
     return {
@@ -132,6 +138,7 @@ export function settingsOf(hosted, given) {
 export async function start(definitions, options) {
     const hosted = hostedOf(definitions, options);
     const settings = settingsOf(hosted, options);
+    if (settings.warning) printError(settings.warning);
     if (settings.ignoresPeers)
         printError(
             `${hosted.map(({ program }) => program).join(", ")} is starting as a new service in ` +

@@ -67,6 +67,7 @@ export class RunningReplica {
         const running = new RunningReplica(hosted, settings);
         const replica = running.#replica;
         if (settings.isManaged) await replica[STARTED];
+        else addon.dissolveMachine(settings.directory);
         replica.setReady(false);
         for (const service of running.#services) service.start(replica);
         running.#serveMessages();
@@ -77,10 +78,10 @@ export class RunningReplica {
         const names = hosted.map(({ program }) => program);
         this.#services = hosted.map((one) => new RunningService(one, names));
         const options = settings.ofReplica;
-        const { isManaged, directory, token, advertise, setAside } = settings;
+        const { isManaged, directory, create, token, advertise, setAside } = settings;
         const dataDir = isManaged ? undefined : join(directory, "log");
         // Deferred, because a machine may wait for a second until the other machines answer.
-        const ofMachine = { create: true, join: token, advertise, setAside, [DEFERRED]: true };
+        const ofMachine = { create, join: token, advertise, setAside, [DEFERRED]: true };
         this.#replica = new Replica(
             isManaged ? new Cluster(directory) : settings.peers,
             settings.name,

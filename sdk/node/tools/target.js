@@ -54,12 +54,8 @@ export class Target {
     /* As in the command `zmqnet`: --data outranks the environment and the module, and otherwise any
      * peers file or key outranks the data directory. */
     #usesOnlySocket(settings) {
-        const { env } = process;
         if (this.#typed.peers || this.#typed.keyFile) return false;
-        if (this.#typed.dataDir || settings.isManaged) return true;
-        if (env.ZMQNET_PEERS || env.PEERS_PATH || env.ZMQNET_KEY) return false;
-        if (this.options.peers || this.options.keyFile) return false;
-        return Boolean(this.options.dataDir || env.ZMQNET_DATA);
+        return Boolean(this.#typed.dataDir) || settings.isManaged || settings.namesOnlyDir;
     }
 
     get route() {

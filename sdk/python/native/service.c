@@ -3,16 +3,14 @@
  * (status, text), followed by its result if it has one. The result is None after a failure. */
 #include "native.h"
 
+#include "base/parse.h"
+#include "cluster/directory.h"
 #include "log/host/limits.h"
 #include "os/memory.h"
+#include "os/program.h"
 #include "service/backup.h"
 #include "service/settings.h"
 #include "zmqnet_service.h"
-
-/* The GIL keeps os.environ from changing the environment meanwhile. */
-static const char *get_variable(const char *name, void *arg) { return getenv(name); }
-
-static const struct zn_environment environment = {get_variable, NULL};
 
 static PyObject *path_or_none(const char *path)
 {
@@ -65,7 +63,8 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
         return NULL;
     given.is_client = is_client;
     given.set_aside = set_aside;
-    if (zn_service_find_settings(&found, &given, environment, &diag) != 0)
+    /* The GIL keeps os.environ from changing the environment meanwhile. */
+    if (zn_service_find_settings(&found, &given, zn_program_environment(), &diag) != 0)
         return fail(&diag);
     PyObject *settings = PyDict_New();
     py_put(&settings, "peers", path_or_none(found.peers));
@@ -79,6 +78,9 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     py_put(&settings, "join", path_or_none(found.join));
     py_put(&settings, "advertise", path_or_none(found.advertise));
     py_put(&settings, "set_aside", PyBool_FromLong(found.set_aside));
+    py_put(&settings, "create", PyBool_FromLong(found.create));
+    py_put(&settings, "warning", py_text(found.warning.text));
+    py_put(&settings, "names_only_dir", PyBool_FromLong(found.names_only_dir));
     py_put(&settings, "ignores_peers", PyBool_FromLong(found.ignores_peers));
     py_put(&settings, "uses_socket", PyBool_FromLong(found.uses_socket));
     py_put(&settings, "asks_for_peers", PyBool_FromLong(found.asks_for_peers));
@@ -89,7 +91,7 @@ static PyObject *find_log_defaults(PyObject *module, PyObject *unused)
 {
     struct zn_log_defaults found;
     struct zmqnet_diag diag;
-    if (zn_service_find_log_defaults(&found, environment, &diag) != 0)
+    if (zn_service_find_log_defaults(&found, zn_program_environment(), &diag) != 0)
         return fail(&diag);
     PyObject *defaults = PyDict_New();
     py_put(&defaults, "replace", PyBool_FromLong(found.replace));
@@ -110,6 +112,39 @@ static PyObject *check_directory(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "yO&", &dir, to_names, &services))
         return NULL;
     return py_outcome(zn_service_check_directory(dir, &services, &diag), &diag);
+}
+
+/* Returns None. */
+static PyObject *dissolve_machine(PyObject *module, PyObject *args)
+{
+    const char *dir;
+    if (!PyArg_ParseTuple(args, "y", &dir))
+        return NULL;
+    PY_BLOCKING(zn_machine_dissolve(dir));
+    Py_RETURN_NONE;
+}
+
+/* Returns only the number, or raises ValueError. */
+static PyObject *parse_number(PyObject *args, int (*parse)(const char *, uint64_t *))
+{
+    const char *text;
+    char bare[64];
+    uint64_t number;
+    if (!PyArg_ParseTuple(args, "s", &text))
+        return NULL;
+    if (!zn_parse_text(text, bare, sizeof bare) || parse(bare, &number) != 0)
+        return PyErr_Format(PyExc_ValueError, "%s is not a valid value", text);
+    return PyLong_FromUnsignedLongLong(number);
+}
+
+static PyObject *parse_size(PyObject *module, PyObject *args)
+{
+    return parse_number(args, zn_parse_size);
+}
+
+static PyObject *parse_duration_us(PyObject *module, PyObject *args)
+{
+    return parse_number(args, zn_parse_duration_us);
 }
 
 /* read_backup(path, function) calls the function with a Txn on the backup's records. The result is
@@ -174,6 +209,9 @@ bool py_add_service(PyObject *module)
         PY_METHOD("find_settings", find_settings, PY_KEYWORDS),
         PY_METHOD("find_log_defaults", find_log_defaults, METH_NOARGS),
         PY_METHOD("check_directory", check_directory, METH_VARARGS),
+        PY_METHOD("dissolve_machine", dissolve_machine, METH_VARARGS),
+        PY_METHOD("parse_size", parse_size, METH_VARARGS),
+        PY_METHOD("parse_duration_us", parse_duration_us, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
         PY_METHOD("list_backups", list_backups, METH_VARARGS),
         PY_METHOD("default_records_limit", default_records_limit, METH_NOARGS),

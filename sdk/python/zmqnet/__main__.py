@@ -96,6 +96,22 @@ def make_parser() -> Parser:
     return parser
 
 
+def token(text: str) -> str:
+    return sys.stdin.read() if text == "-" else text
+
+
+def size(text: str) -> int:
+    return lib.parse_size(text)
+
+
+def duration(text: str) -> float:
+    """In seconds, which is also the unit of a bare number."""
+    try:
+        return float(text)
+    except ValueError:
+        return lib.parse_duration_us(text) / 1e6
+
+
 def add_program(p: Parser) -> None:
     p.add_argument(
         "--program", metavar="NAME", help="the name of the service (default: the name of the class)"
@@ -123,8 +139,10 @@ def add_replica_options(p: Parser) -> None:
     )
     p.add_argument(
         "--join",
+        type=token,
         metavar="TOKEN",
-        help="join a managed cluster (ZMQNET_JOIN keeps the token out of the process list)",
+        help="join a managed cluster; - reads the token from standard input, where other users "
+        "cannot see it",
     )
     p.add_argument(
         "--set-aside",
@@ -158,8 +176,8 @@ def add_replica_options(p: Parser) -> None:
     add_size_limit(p)
     p.add_argument(
         "--stop-snapshot-timeout",
-        type=float,
-        metavar="SECONDS",
+        type=duration,
+        metavar="DURATION",
         help="the time limit for the snapshot at shutdown",
     )
 
@@ -167,7 +185,7 @@ def add_replica_options(p: Parser) -> None:
 def add_size_limit(p: Parser) -> None:
     p.add_argument(
         "--records-bytes-max",
-        type=int,
+        type=size,
         metavar="BYTES",
         help="the size limit of the state (default: a fifth of the memory)",
     )

@@ -93,11 +93,7 @@ void zn_program_host_name(char *name, size_t size)
     snprintf(name, size, "%s", sim_this_machine()->name);
 }
 
-const char *zn_program_variable(const char *name)
-{
-    (void)name;
-    return NULL;
-}
+char *const *zn_program_environment(void) { return nullptr; }
 
 void zn_program_print(const char *line) { (void)line; }
 

@@ -100,9 +100,8 @@ zmqnet_peers *zn_command_read_peers(const struct zn_options *o,
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s: %s", o->peers, zmqnet_error_text(rc));
     if (*n > ZN_DIAGS_MAX)
         *n = ZN_DIAGS_MAX;
-    for (char **entry = environ; *entry != NULL && *n < ZN_DIAGS_MAX; entry++)
-        if (zn_option_variable_is_unknown(*entry, &found[*n]))
-            (*n)++;
+    if (o->warning.text[0] != '\0' && *n < ZN_DIAGS_MAX)
+        found[(*n)++] = o->warning;
     return peers;
 }
 
@@ -215,6 +214,29 @@ void zn_command_range(const struct zn_options *o, const char *text, uint64_t *fi
         zn_command_fail(o, ZN_PROBLEM_USAGE,
                         "use FIRST..LAST, such as 17..20, or 17..17 for one entry",
                         "%s is not a range of entries", text);
+}
+
+const struct zn_given_token *zn_command_token(const struct zn_options *o, const char *typed)
+{
+    static struct zn_given_token token;
+    struct zn_environment environment = {.entries = environ};
+    char input[PATH_MAX] = "";
+    if (typed != NULL && o->join_file != NULL)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave out one of the two",
+                        "a token cannot be combined with --join-file");
+    const char *named = typed != NULL ? typed : o->join_file;
+    if (named != NULL && strcmp(named, "-") == 0) {
+        (void)!fread(input, 1, sizeof input - 1, stdin);
+        (void)zn_parse_text(input, token.text, sizeof token.text);
+        stpcpy(token.absence, token.text[0] == '\0' ? "standard input has no token" : "");
+        return &token;
+    }
+    zn_environment_token(&environment, typed, o->join_file, &token);
+    if (typed != NULL) /* it is part of argv, which other users can read */
+        memset((char *)typed, 'x', strlen(typed));
+    if (environment.error.code != 0)
+        zn_command_fail(o, ZN_PROBLEM_CONFIG, "", "%s", environment.error.text);
+    return &token;
 }
 
 void zn_command_read_input(const struct zn_options *o, struct zn_text *input)

@@ -4,6 +4,7 @@
 
 #include "mesh/transport/local.h"
 #include "mesh/wire/log_protocol.h"
+#include "os/environment.h"
 #include "tools/cli/options.h"
 #include "tools/text/hints.h"
 #include "zmqnet.h"
@@ -41,6 +42,9 @@ void zn_command_check_name(const struct zn_options *o, const zmqnet_peers *peers
 /* Parses a range of the form FIRST..LAST into *first and *last. Exits if the text is invalid. */
 void zn_command_range(const struct zn_options *o, const char *text, uint64_t *first,
                       uint64_t *last);
+/* Reads the token for a join, into a static buffer. `typed` is the token on the command line, "-"
+ * for standard input, or NULL. Call this function only once. Exits if a setting is wrong. */
+const struct zn_given_token *zn_command_token(const struct zn_options *o, const char *typed);
 /* Reads all of standard input unchanged, so a trailing newline belongs to the message. Exits if the
  * input is empty, because cron and other programs start jobs with empty input. */
 void zn_command_read_input(const struct zn_options *o, struct zn_text *input);

@@ -3,8 +3,8 @@
  * The command `zmqnet`: parse, dispatch, exit. Each verb has a file verbs/VERB.c.
  */
 #include <signal.h>
-#include <stdlib.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
@@ -42,7 +42,7 @@ int main(int argc, char **argv)
         zn_output_stderr(&page);
         return ZN_EXIT_USAGE;
     }
-    int code = zn_options_parse(argc, argv, getenv, &options, &problem);
+    int code = zn_options_parse(argc, argv, environ, &options, &problem);
     if (code == 0 && options.shard_key != NULL)
         options.log_name = zn_command_shard_name(&options);
     if (code != 0)

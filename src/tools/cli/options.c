@@ -14,12 +14,12 @@
 #include <getopt.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/errors.h"
 #include "base/nearest.h"
 #include "base/parse.h"
 #include "base/units.h"
+#include "os/environment.h"
 #include "tools/cli/limits.h"
 #include "zmqnet.h"
 
@@ -77,9 +77,11 @@ const struct zn_option zn_option_rows[] = {
     {"create", 0, FLAG, ON(serve), AT(create), NULL, NULL,
      "with --data: start a managed cluster, which needs no peers file", 0, 0},
     {"join", 0, TEXT, ON(serve), AT(join), "TOKEN", NULL,
-     "with --data: join a managed cluster (safer in ZMQNET_JOIN)", 0, 0},
+     "with --data: join a managed cluster (-: read standard input)", 0, 0},
     {"join", 0, TEXT, ON(cluster), AT(join), "TOKEN", NULL,
-     "join: the token, if it is not an argument (safer in ZMQNET_JOIN)", 0, 0},
+     "join: the token (-: read standard input)", 0, 0},
+    {"join-file", 0, TEXT, ON(serve) | ON(cluster), AT(join_file), "FILE", NULL,
+     "join with the token in this file", 0, 0},
     {"set-aside", 0, FLAG, ON(serve) | ON(cluster), AT(set_aside), NULL, NULL,
      "join even if there is data, and keep that data in another directory", 0, 0},
     {"advertise", 0, TEXT, ON(serve), AT(advertise), "HOST[:PORT]", NULL,
@@ -305,30 +307,6 @@ void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE
         out[i] = out[i] == '-' ? '_' : (char)toupper((unsigned char)out[i]);
 }
 
-bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warning)
-{
-    const size_t prefix_bytes = strlen(VARIABLE_PREFIX);
-    char name[2 * ZN_OPTION_VARIABLE_MAX]; /* never the value, which may be a secret */
-    snprintf(name, sizeof name, "%.*s", (int)strcspn(entry, "="), entry);
-    if (strncasecmp(name, VARIABLE_PREFIX, prefix_bytes) != 0)
-        return false;
-
-    char hint[128] =
-        "ZMQNET_SOME_FLAG sets --some-flag. To list the options, run: zmqnet help SUBCOMMAND";
-    size_t distance = SIZE_MAX;
-    for (size_t i = 0; i < ROWS; i++) {
-        char known[ZN_OPTION_VARIABLE_MAX];
-        zn_option_variable(&zn_option_rows[i], known);
-        if (strcmp(name, known) == 0)
-            return false;
-        if (zn_word_nearer(name + prefix_bytes, known + prefix_bytes, &distance))
-            snprintf(hint, sizeof hint, "Did you mean %s?", known);
-    }
-    zn_make_printable(name);
-    zn_error_set(warning, 0, "environment: warning: %s: unknown variable, ignored. %s", name, hint);
-    return true;
-}
-
 /* ---- usage errors ---- */
 
 int zn_verb_unknown(const char *name, struct zn_problem *problem)
@@ -390,17 +368,6 @@ static int wrong_args(const struct zn_options *o, struct zn_problem *problem)
 
 /* ---- values ---- */
 
-static bool parse_flag(const char *value, bool *out)
-{
-    static const char *const words[] = {"0", "no", "false", "off", "1", "yes", "true", "on"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (strcasecmp(value, words[i]) == 0) {
-            *out = i >= 4;
-            return true;
-        }
-    return false;
-}
-
 /* Store a value; NULL: the option was given without a value. False: the value is not allowed. */
 static bool store(const struct zn_option *row, const char *value, struct zn_options *o)
 {
@@ -414,8 +381,14 @@ static bool store(const struct zn_option *row, const char *value, struct zn_opti
     }
     if (value == NULL)
         value = "1"; /* a flag */
+    char bare[64];
+    if (row->kind != ZN_OPTION_TEXT && row->kind != ZN_OPTION_LIST) {
+        if (!zn_parse_text(value, bare, sizeof bare))
+            return false;
+        value = bare;
+    }
     switch (row->kind) {
-    case ZN_OPTION_FLAG: return parse_flag(value, at);
+    case ZN_OPTION_FLAG: return zn_parse_flag(value, at) == 0;
     case ZN_OPTION_COUNT: return zn_parse_u64(value, 0, 1000, at) == 0;
     case ZN_OPTION_TEXT: *(const char **)at = value; return value[0] != '\0';
     case ZN_OPTION_QUORUM: return zn_parse_quorum(value, at) == 0;
@@ -445,14 +418,14 @@ static int bad_value(const struct zn_option *row, const char *spelled, const cha
         snprintf(hint, sizeof hint, "use a number from %llu to %llu", min, max);
         break;
     case ZN_OPTION_DURATION:
-        snprintf(hint, sizeof hint, "use a duration%s, such as 250us, 400ms, 2s or 1m30s",
+        snprintf(hint, sizeof hint, "use a duration%s with its unit, such as 400ms, 1.5s or 1m30s",
                  min > 0 ? " above 0" : "");
         break;
     case ZN_OPTION_SIZE:
         snprintf(hint, sizeof hint, "use a size from %llu to %llu bytes, such as 32, 64K or 1M",
                  min, max);
         break;
-    case ZN_OPTION_FLAG: snprintf(hint, sizeof hint, "use 1 or 0"); break;
+    case ZN_OPTION_FLAG: snprintf(hint, sizeof hint, "use " ZN_FLAG_WORDS); break;
     case ZN_OPTION_COUNT:
         snprintf(hint, sizeof hint, "use a number, which counts as repeating the option");
         break;
@@ -524,6 +497,9 @@ static bool has_variable(const struct zn_option *row, enum zn_verb verb)
     /* ZMQNET_HELP would make every command useless. */
     if (row->offset == AT(help) || row->offset == AT(version))
         return false;
+    /* zn_command_token() reads these, because an empty token differs from none. */
+    if (row->offset == AT(join) || row->offset == AT(join_file))
+        return false;
     /* A ZMQNET_ALL that was set for `backup` must not decide what is deleted. */
     bool selects = row->offset == AT(all) || row->offset == AT(call) || row->offset == AT(state);
     return !(selects && (REPAIRING & 1u << verb));
@@ -531,20 +507,30 @@ static bool has_variable(const struct zn_option *row, enum zn_verb verb)
 
 /* Apply variables for options that the command line has not `given`. An empty variable counts as
  * unset. */
-static int apply_environment(char *(*variable)(const char *), const bool given[ROWS],
-                             struct zn_options *o, struct zn_problem *problem)
+static int apply_environment(char *const *variables, const bool given[ROWS], struct zn_options *o,
+                             struct zn_problem *problem)
 {
+    static char values[ROWS][PATH_MAX], peers_path[PATH_MAX];
+    struct zn_environment environment = {.entries = variables};
+    const struct zn_environment_reader reader = {.is_command = true,
+                                                 .runs_replica = o->verb == ZN_VERB_serve};
+    /* The help must work even if the environment is wrong. */
+    if (o->verb < ZN_VERB_completion && !o->help && !o->version)
+        zn_environment_check_names(&environment, reader, &o->warning);
     for (size_t i = 0; i < ROWS; i++) {
         const struct zn_option *row = &zn_option_rows[i];
         char name[ZN_OPTION_VARIABLE_MAX];
         if (!(row->verbs & 1u << o->verb) || given[i] || !has_variable(row, o->verb))
             continue;
         zn_option_variable(row, name);
-        const char *value = variable(name);
-        if (value != NULL && value[0] != '\0' && !store(row, value, o))
-            return bad_value(row, name, value, problem);
+        if (zn_environment_text(&environment, name, values[i]) && !store(row, values[i], o))
+            return bad_value(row, name, values[i], problem);
     }
-    return 0;
+    if (o->peers == NULL)
+        o->peers = zn_environment_text(&environment, "PEERS_PATH", peers_path);
+    if (environment.error.code == 0)
+        return 0;
+    return zn_problem_set(problem, ZN_PROBLEM_USAGE, "", "%s", environment.error.text);
 }
 
 /* Chooses between the local socket and the network. `typed` has only the options of the command
@@ -565,7 +551,7 @@ static int choose_connection(const struct zn_options *typed, struct zn_options *
     return 0;
 }
 
-int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), struct zn_options *o,
+int zn_options_parse(int argc, char **argv, char *const *variables, struct zn_options *o,
                      struct zn_problem *problem)
 {
     struct scanner scanner;
@@ -573,9 +559,8 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     bool verb_seen = false;
     bool given[ROWS] = {0};
     *o = (struct zn_options){.args = argv};
-    const char *json = variable("ZMQNET_JSON");
-    if (json != NULL)
-        parse_flag(json, &o->json);
+    o->json =
+        zn_environment_flag(&(struct zn_environment){.entries = variables}, "ZMQNET_JSON", false);
     scanner_init(&scanner, argc, argv);
     int rc = find_verb(&scanner, o, problem);
     if (rc != 0)
@@ -595,7 +580,7 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     }
     const struct zn_options typed = *o;
     if (rc == 0)
-        rc = apply_environment(variable, given, o, problem);
+        rc = apply_environment(variables, given, o, problem);
     o->has_inherited_name = o->name != NULL && typed.name == NULL;
     if (typed.backup == NULL && (typed.local_data != NULL || typed.peers != NULL))
         o->backup = NULL; /* the command line asks for the running service */
@@ -611,9 +596,6 @@ int zn_options_parse(int argc, char **argv, char *(*variable)(const char *), str
     if (rc == 0 &&
         (o->args_n < zn_verbs[o->verb].args_min || o->args_n > zn_verbs[o->verb].args_max))
         rc = wrong_args(o, problem);
-    const char *peers_path = variable("PEERS_PATH");
-    if (o->peers == NULL && peers_path != NULL && peers_path[0] != '\0')
-        o->peers = peers_path;
     o->has_typed_peers = o->peers != NULL;
     if (rc == 0)
         rc = choose_connection(&typed, o, problem);

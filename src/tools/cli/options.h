@@ -93,16 +93,14 @@ extern const size_t zn_option_rows_n;
  * "ZMQNET_SOME_FLAG". */
 #define ZN_OPTION_VARIABLE_MAX 40
 void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE_MAX]);
-/* Whether an entry of the environment, "NAME=VALUE", is a ZMQNET_ variable that no verb reads. If
- * so, *warning says that, and names the nearest known one. */
-bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warning);
 
 struct zn_option_list {
     const char *at[ZN_REPLICAS_MAX];
     size_t n;
 };
 
-/* A parsed command line. Strings belong to argv, the environment or the table. */
+/* A parsed command line. Strings belong to argv, to the table, or to a static buffer that the
+ * next zn_options_parse() overwrites. */
 struct zn_options {
     enum zn_verb verb;
     char **args; /* the words after the verb */
@@ -130,7 +128,8 @@ struct zn_options {
     int quorum;
 
     /* The options of a managed cluster. */
-    const char *join, *advertise, *role, *may;
+    const char *advertise, *role, *may;
+    const char *join, *join_file; /* only from the command line; zn_command_token() has the token */
     bool create, set_aside, stolen;
     bool has_typed_peers; /* the peers file was named, and is not just the default */
 
@@ -148,15 +147,17 @@ struct zn_options {
     uint64_t duration_us, warmup_us;
     uint64_t clients, size;
     uint64_t inflight, rate; /* 0 if the option was not given */
+
+    struct zmqnet_diag warning; /* about unknown variables, unless its text is "" */
 };
 
-/* Parse argv[1..argc). `variable` works like getenv(). Reorders argv: the words after the verb move
- * to the front. The command line overrides the environment, which overrides the default of the
- * table. A bad variable is not an error if the option is also on the command line. Prints nothing.
- * Returns 0, or an exit code with *problem filled in; options->json is set correctly in both
- * cases. */
-int zn_options_parse(int argc, char **argv, char *(*variable)(const char *),
-                     struct zn_options *options, struct zn_problem *problem);
+/* Parse argv[1..argc). `variables` is in the form of environ(7). Reorders argv: the words after the
+ * verb move to the front. The command line overrides the environment, which overrides the default
+ * of the table. A bad value of a variable is not an error if the option is also on the command
+ * line. Prints nothing. Returns 0, or an exit code with *problem filled in; options->json is set
+ * correctly in both cases. */
+int zn_options_parse(int argc, char **argv, char *const *variables, struct zn_options *options,
+                     struct zn_problem *problem);
 
 /* Returns the verb with this name, or ZN_VERBS_N if there is none. */
 enum zn_verb zn_verb_find(const char *name);

@@ -174,27 +174,27 @@ def test_unknown_key_is_warned_of(tmp_path, path, hint):
 
 def test_unknown_variable_is_warned_of():
     known = {"ZMQNET_REPLACE": "1", "ZMQNET_HTTP_TOKEN": "file", "ZMQNETWORK": "1"}
-    unknown = {
-        "ZMQNET_REPLCE": "secret",
-        "zmqnet_data": "secret",
-        "ZMQNET_LIBRARY": "secret",
-        "ZMQNET_\x1b" + "X" * 500: "secret",
-    }
+    unknown = {"ZMQNET_LIBRARY": "secret", "ZMQNET_\x1b" + "X" * 500: "secret"}
     done = zmqnet("check", "-p", ROOT / "peers.json", extra_env=known | unknown)
-    assert done.code == 0 and done.out.count("warning") == len(unknown), done
-    assert "ZMQNET_REPLCE: unknown variable, ignored. Did you mean ZMQNET_REPLACE?" in done.out
-    assert "Did you mean ZMQNET_DATA?" in done.out
+    assert done.code == 0 and done.out.count("warning") == 1, done
+    assert "unknown variables are ignored: ZMQNET_LIBRARY, ZMQNET_?XXX" in done.out
     assert "secret" not in done.out and "\x1b" not in done.out
+
+
+def test_a_near_miss_of_a_variable_is_an_error():
+    done = zmqnet("check", "-p", ROOT / "peers.json", extra_env={"ZMQNET_REPLCE": "secret"})
+    assert done.code == 2 and "Did you mean ZMQNET_REPLACE?" in done.err, done
+    assert "secret" not in done.err
 
 
 def test_start_warns_of_typos():
     with Mesh(1, run=0) as mesh:
         mesh.edit_peers(lambda file: file["replicas"][0].update(Lead="first"))
-        alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_REPLCE": "1"})
+        alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_PORT": "1"})
         mesh.adopt("alpha", alpha)
         mesh.wait_ready("alpha")  # the warnings come before it handles SIGTERM
         wait_until(
-            lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_REPLCE"),
+            lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_PORT"),
             10,
             "both warnings",
         )

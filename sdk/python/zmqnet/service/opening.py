@@ -109,7 +109,7 @@ def open[S](
                        needs it to invite other machines.
     join               A token from Cluster.invite(), with which this machine joins that cluster. It
                        is ignored once the machine has joined. Without a token, a new machine
-                       creates a cluster of one.
+                       creates a cluster of one. With an empty token, it refuses to start.
     set_aside          If True, the machine joins even if it has data. See Cluster.join().
     backups            A BackupSchedule, for regular backups. By default there are none.
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
@@ -121,7 +121,7 @@ def open[S](
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
     ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY,
     ZMQNET_BACKUPS, ZMQNET_PAUSED, ZMQNET_JOIN or ZMQNET_ADVERTISE. ZMQNET_SET_ASIDE=1 sets
-    `set_aside`.
+    `set_aside`, and ZMQNET_JOIN_FILE names a file with the token. A misspelt variable is an Error.
 
     open() blocks until the service is ready, and reports what it is waiting for to the logger
     "zmqnet". Inside a running event loop it returns immediately, and `with`, `async with`, `await`
@@ -344,11 +344,13 @@ def settings_of(programs: list[str], options: Options) -> Settings:
         given[name] = os.fsencode(options[name]) if options[name] else None
     status, text, found = lib.find_settings(programs, not options["replica"], **given)
     check(status, text)
+    if found["warning"]:
+        logger.warning("%s", found["warning"])
     if found["ignores_peers"]:
         logger.warning(NO_NAME, ", ".join(programs), found["directory"])
     of_replica = {name: found[name] for name in ("listen", "http", "http_token")}
     if found["is_managed"]:
-        of_replica |= {name: found[name] for name in OF_CLUSTER} | {"create": True}
+        of_replica |= {name: found[name] for name in (*OF_CLUSTER, "create")}
     return Settings(
         peers=pathlib.Path(found["peers"]),
         name=found["name"],
@@ -360,4 +362,5 @@ def settings_of(programs: list[str], options: Options) -> Settings:
         options=of_replica | {"stop_snapshot_timeout": options["stop_snapshot_timeout"]},
         uses_socket=found["uses_socket"],
         asks_for_peers=found["asks_for_peers"],
+        names_only_dir=found["names_only_dir"],
     )

@@ -6,6 +6,7 @@ import atexit
 import contextlib
 import contextvars
 import dataclasses
+import os
 import pathlib
 import queue
 import time
@@ -58,6 +59,7 @@ class Settings:
     # All calls go through that socket, and the replica there supplies the peers file. `peers` is
     # then the directory, and is used only in messages.
     asks_for_peers: bool
+    names_only_dir: bool  # the directory was named, but neither a peers file nor a key
     waits: bool = True  # open() waits until the services are ready
 
     def connect(self, log: str | None = None) -> Client:
@@ -223,6 +225,8 @@ class RunningReplica:
             for service in self.services.values():
                 service.replica = self.replica
             self.replica.start()
+            if not settings.is_managed:
+                lib.dissolve_machine(os.fsencode(settings.directory))
         except BaseException:
             for service in self.services.values():
                 service.close()

@@ -100,12 +100,7 @@ class Target:
         any peers file or key outranks the data directory."""
         if "peers" in self._typed or "key_file" in self._typed:
             return False
-        if "data_dir" in self._typed or self.settings.is_managed:
-            return True
-        has_variable = any(map(os.environ.get, ("ZMQNET_PEERS", "PEERS_PATH", "ZMQNET_KEY")))
-        if has_variable or self.options["peers"] or self.options["key_file"]:
-            return False
-        return bool(self.options["data_dir"] or os.environ.get("ZMQNET_DATA"))
+        return "data_dir" in self._typed or self.settings.is_managed or self.settings.names_only_dir
 
     @functools.cached_property
     def route(self) -> Settings:

@@ -51,10 +51,14 @@ static int await_machine(struct invocation *call, const char *what)
 static int join(struct invocation *call)
 {
     const struct zn_options *o = call->o;
-    const char *token = call->args_n > 0 ? call->args[0] : o->join;
-    if (token == NULL)
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "pass it as an argument, or in ZMQNET_JOIN",
-                        "join needs a token from `zmqnet cluster invite`");
+    const struct zn_given_token *given =
+        zn_command_token(o, call->args_n > 0 ? call->args[0] : o->join);
+    const char *token = given->text;
+    if (token[0] == '\0')
+        zn_command_fail(o, ZN_PROBLEM_USAGE,
+                        "pipe it into `zmqnet cluster join -`, or use --join-file or ZMQNET_JOIN",
+                        "join needs a token from `zmqnet cluster invite`%s%s",
+                        given->absence[0] != '\0' ? ", but " : "", given->absence);
     int rc =
         zmqnet_cluster_join(o->data, token, o->name, o->set_aside, call->timeout_ms, &call->diag);
     TELL(call, "this machine has joined the cluster\n");
@@ -123,7 +127,7 @@ static const struct operation {
     int (*run)(struct invocation *call);
 } operations[] = {
     {"invite", "", 0, 0, invite},
-    {"join", " [TOKEN]", 0, 1, join},
+    {"join", " [-|TOKEN]", 0, 1, join},
     {"remove", " NAME", 1, 1, remove_machine},
     {"meet", " ADDRESS...", 1, INT_MAX, meet},
     {"rotate", "", 0, 0, rotate},

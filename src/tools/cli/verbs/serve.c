@@ -53,6 +53,7 @@
 struct server {
     const struct zn_options *o;
     zmqnet_peers *peers; /* NULL for a machine of a managed cluster */
+    const struct zn_given_token *token;
     zmqnet_node *node;
     zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
@@ -351,7 +352,7 @@ static int open_machine(struct server *s, const struct zmqnet_options *options,
     const struct zmqnet_cluster_options cluster = {
         .dir = s->o->data,
         .create = s->o->create,
-        .join = s->o->join,
+        .join = s->token->text,
         .set_aside = s->o->set_aside,
         .advertise = s->o->advertise,
         .on_end = on_cluster_end,
@@ -529,10 +530,14 @@ static int run(struct server *s, int signal_fd)
 }
 
 /* A directory that already has a machine needs neither --create nor --join. */
-static bool is_managed(const struct zn_options *o)
+static bool is_managed(const struct zn_options *o, const struct zn_given_token *token)
 {
+    struct zmqnet_diag diag;
     const char *option = o->create ? "create" : "join";
-    bool is_asked = o->create || o->join != NULL;
+    bool is_asked = o->create || token->text[0] != '\0';
+    if (!is_asked && token->absence[0] != '\0' && o->data != NULL && !o->has_typed_peers &&
+        zn_machine_check_without_token(o->data, token->absence, &diag) != 0)
+        zn_command_fail(o, ZN_PROBLEM_CONFIG, "", "%s", diag.text);
     if (is_asked && o->data == NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
                         "--%s needs a directory, in which the machine keeps its key", option);
@@ -581,7 +586,10 @@ int zn_cmd_serve(const struct zn_options *o)
                         "--%s applies only to a replica with a replicated log", log_option);
     zn_command_raise_fd_limit();
     s.o = o;
-    s.peers = is_managed(o) ? NULL : zn_command_peers(o, true);
+    s.token = zn_command_token(o, o->join);
+    s.peers = is_managed(o, s.token) ? NULL : zn_command_peers(o, true);
+    if (s.peers == NULL && o->warning.text[0] != '\0' && !o->quiet)
+        zn_output_warn("%s", o->warning.text);
     if (s.peers != NULL && o->name == NULL)
         zn_command_check_name(o, s.peers, NULL); /* there has to be one */
     int signal_fd = zn_command_signal_fd(o, SIGHUP);

@@ -13,15 +13,7 @@
 
 #define WORDS_MAX 16
 
-static const char *const *environment; /* name, value, ..., NULL */
-
-static char *variable(const char *name)
-{
-    for (size_t i = 0; environment != NULL && environment[i] != NULL; i += 2)
-        if (strcmp(environment[i], name) == 0)
-            return (char *)environment[i + 1];
-    return NULL;
-}
+static char *const *environment;
 
 /* Parse a line whose words are separated by one blank; they stay valid until the next call. */
 static int parse(const char *line, struct zn_options *o, struct zn_problem *problem)
@@ -38,7 +30,7 @@ static int parse(const char *line, struct zn_options *o, struct zn_problem *prob
     }
     argv[argc] = NULL;
     memset(problem, 0, sizeof *problem);
-    return zn_options_parse(argc, argv, variable, o, problem);
+    return zn_options_parse(argc, argv, environment, o, problem);
 }
 
 static struct zn_options good(const char *line)
@@ -154,27 +146,11 @@ TEST(the_options_of_bench_are_parsed)
 
 TEST(environment_is_weaker)
 {
-    static const char *const set[] = {
-        "ZMQNET_NAME",
-        "bravo",
-        "ZMQNET_TIMEOUT",
-        "5s",
-        "ZMQNET_NO_COLOR",
-        "1",
-        "ZMQNET_JSON",
-        "false",
-        "ZMQNET_RETRIES",
-        "",
-        "ZMQNET_UPTIME",
-        "nonsense",
-        "ZMQNET_VERBOSE",
-        "2",
-        "PEERS_PATH",
-        "here.json",
-        "ZMQNET_HELP",
-        "1",
-        NULL,
-    };
+    static char *const set[] = {"ZMQNET_NAME=bravo", "ZMQNET_TIMEOUT=5s",
+                                "ZMQNET_NO_COLOR=1", "ZMQNET_JSON=false",
+                                "ZMQNET_RETRIES=",   "ZMQNET_UPTIME=nonsense",
+                                "ZMQNET_VERBOSE=2",  "PEERS_PATH=here.json",
+                                "ZMQNET_HELP=1",     NULL};
     environment = set;
     struct zn_options o = good("send");
     assert_string_equal(o.name, "bravo");
@@ -197,7 +173,7 @@ TEST(environment_is_weaker)
 
 TEST(peers_wins_over_peers_path)
 {
-    static const char *const set[] = {"PEERS_PATH", "a.json", "ZMQNET_PEERS", "b.json", NULL};
+    static char *const set[] = {"PEERS_PATH=a.json", "ZMQNET_PEERS=b.json", NULL};
     environment = set;
     assert_string_equal(good("check").peers, "b.json");
     environment = NULL;
@@ -226,7 +202,7 @@ TEST(version_is_a_command)
 
 TEST(flags_can_be_turned_off)
 {
-    static const char *const set[] = {"ZMQNET_JSON", "1", "ZMQNET_QUORUM", "2", NULL};
+    static char *const set[] = {"ZMQNET_JSON=1", "ZMQNET_QUORUM=2", NULL};
     environment = set;
     assert_true(good("send").json);
     assert_false(good("send --json=0").json);
@@ -253,7 +229,7 @@ TEST(a_usage_error_names_the_mistake_and_gives_a_hint)
     bad("send -n", "-n/--name needs a value", "NAME");
     bad("send --name", "--name needs a value", "NAME");
     bad("send --name=", "--name", "not a valid value");
-    bad("send --json=maybe", "--json: \"maybe\"", "1 or 0");
+    bad("send --json=maybe", "--json: \"maybe\"", "yes, true or on");
     bad("send --verbose=loud", "--verbose", "a number");
     bad("send -t 2x", "--timeout: \"2x\"", "400ms");
     bad("send -t 0", "--timeout", "above 0");
@@ -264,7 +240,7 @@ TEST(a_usage_error_names_the_mistake_and_gives_a_hint)
     bad("--verbosity 5 help", "--verbosity", "0 to 4");
     bad("bench -d 2x", "-d/--duration: \"2x\"", "400ms");
     bad("bench -d", "-d/--duration needs a value", "DUR");
-    bad("bench -s 1k", "-s/--size: \"1k\"", "64K");
+    bad("bench -s 1x", "-s/--size: \"1x\"", "64K");
     bad("bench -s 17M", "-s/--size", "16777216");
     bad("bench a b", "\"a\"", "unexpected argument");
     bad("status extra", "\"extra\"", "unexpected argument");
@@ -284,7 +260,7 @@ TEST(json_is_known_in_every_error)
 {
     static const char *const lines[] = {"--json sned",       "sned --json", "send --bogus --json",
                                         "send --json -t 2x", "--json",      "send -t 2x --json"};
-    static const char *const set[] = {"ZMQNET_JSON", "1", NULL};
+    static char *const set[] = {"ZMQNET_JSON=1", NULL};
     struct zn_options o;
     struct zn_problem problem;
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
@@ -334,4 +310,35 @@ TEST(a_variable_is_named_after_its_option)
     char name[ZN_OPTION_VARIABLE_MAX];
     zn_option_variable(&(struct zn_option){.name = "no-color"}, name);
     assert_string_equal(name, "ZMQNET_NO_COLOR");
+}
+
+TEST(the_reader_of_the_environment_knows_the_variable_of_every_option)
+{
+    for (size_t i = 0; i < zn_option_rows_n; i++) {
+        char name[ZN_OPTION_VARIABLE_MAX], entry[ZN_OPTION_VARIABLE_MAX + 1];
+        zn_option_variable(&zn_option_rows[i], name);
+        snprintf(entry, sizeof entry, "%s=", name);
+        environment = (char *[]){entry, NULL};
+        const struct zn_options o = good("check");
+        environment = NULL;
+        if (o.warning.text[0] != '\0')
+            fail_msg("add %s to a list in os/environment.c", name);
+    }
+}
+
+TEST(variables_are_cleaned_or_refused)
+{
+    static char *const clean[] = {"ZMQNET_TIMEOUT= 1.5s\r", "PEERS_PATH=a.json\r", NULL};
+    static char *const quoted[] = {"ZMQNET_NAME='alpha'", NULL};
+    static char *const misspelt[] = {"ZMQNET_PEER=a.json", NULL};
+    environment = clean;
+    assert_int_equal(good("send").timeout_us, 1500000);
+    assert_string_equal(good("send").peers, "a.json");
+    assert_int_equal(good("send -r 5\r").retries, 5);
+    environment = quoted;
+    bad("send", "ZMQNET_NAME", "quotes");
+    environment = misspelt;
+    bad("send", "ZMQNET_PEER", "ZMQNET_PEERS");
+    assert_int_equal(good("send --help").verb, ZN_VERB_help);
+    environment = NULL;
 }
