@@ -13,6 +13,7 @@
 #include "mesh/peers/load.h"
 #include "mesh/peers/parse.h"
 #include "mesh/peers/peers.h"
+#include "os/entropy.h"
 #include "os/fs.h"
 
 static int fail(struct zmqnet_diag *diag, const char *path)
@@ -82,11 +83,12 @@ static int add_keys(json_t *root, const char *dir, const struct zn_keys_observer
 static int replace(const char *path, const char *text, const struct stat *before,
                    struct zmqnet_diag *diag)
 {
-    char real[PATH_MAX], temporary[PATH_MAX + 8];
+    char real[PATH_MAX], temporary[PATH_MAX + 16];
     if (!zn_fs_realpath(path, real))
         return fail(diag, path);
-    snprintf(temporary, sizeof temporary, "%s.new", real);
-    int fd = zn_fs_open(AT_FDCWD, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
+    /* A fixed name, such as peers.json.new, could be that of the user's own draft. */
+    snprintf(temporary, sizeof temporary, "%s.%08x.new", real, (unsigned)zn_rand_incarnation());
+    int fd = zn_fs_open(AT_FDCWD, temporary, O_WRONLY | O_CREAT | O_EXCL);
     if (fd < 0)
         return fail(diag, temporary);
     size_t n = strlen(text);

@@ -47,6 +47,14 @@ def test_init_creates_private_key_files_once(tmp_path):
     assert {**zmqnet("-p", peers, "keys", "show", "--json").json, "new": []} == again.json
 
 
+def test_init_leaves_a_draft_of_the_peers_file_alone(tmp_path):
+    peers, draft = tmp_path / "peers.json", tmp_path / "peers.json.new"
+    peers.write_text(peers_text({"alpha": 3264}))
+    draft.write_text("mine")
+    assert zmqnet("-p", peers, "keys", "init").code == 0
+    assert list(tmp_path.glob("*.new")) == [draft] and draft.read_text() == "mine"
+
+
 def test_init_says_which_key_is_new(tmp_path):
     peers = tmp_path / "peers.json"
     peers.write_text(json.dumps({"replicas": [{"name": "alpha", "address": "localhost:3264"}]}))
