@@ -117,7 +117,9 @@ const struct zn_option zn_option_rows[] = {
     {"force", 0, FLAG, ON(reload), AT(force), NULL, NULL,
      "reload even if the last edit is unfinished, or no member remains", 0, 0},
     {"force", 0, FLAG, ON(backup), AT(force), NULL, NULL,
-     "replace FILE even if it is further ahead, or of another log", 0, 0},
+     "replace FILE even if it is no backup, further ahead or unrelated", 0, 0},
+    {"force", 0, FLAG, ON(export), AT(force), NULL, NULL,
+     "replace FILE even if it is not an export in the same format", 0, 0},
     {"replace", 0, FLAG, ON(serve), AT(replace), NULL, NULL,
      "join an existing log, and never bootstrap a new log", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
@@ -499,6 +501,9 @@ static bool has_variable(const struct zn_option *row, enum zn_verb verb)
         return false;
     /* zn_command_token() reads these, because an empty token differs from none. */
     if (row->offset == AT(join) || row->offset == AT(join_file))
+        return false;
+    /* A ZMQNET_FORCE that was set for `reload` must not decide what is overwritten. */
+    if (row->offset == AT(force) && (BACKING_UP & 1u << verb))
         return false;
     /* A ZMQNET_ALL that was set for `backup` must not decide what is deleted. */
     bool selects = row->offset == AT(all) || row->offset == AT(call) || row->offset == AT(state);
