@@ -858,9 +858,9 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * backup. After an error, `path` is unchanged, with one exception: if only the sync of the
  * directory failed, `path` contains the new backup.
  *
- * An existing file is never replaced if it is further ahead in the same log than the new backup, if
- * it is the backup of an unrelated log, or if it cannot be read for that comparison. Delete such a
- * file if you want it replaced.
+ * An existing file is never replaced if it is neither empty nor a backup, if it is further ahead in
+ * the same log than the new backup, if it is the backup of an unrelated log, or if it cannot be
+ * read for that comparison. Delete such a file if you want it replaced.
  * node        a replica backs up its own state, and requires zmqnet_start(). A client fetches the
  *             state over separate connections, from options.via if that is set. Otherwise it
  *             chooses any replica where the log is working, and switches to another if that replica
@@ -887,7 +887,7 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * ZMQNET_ECLUSTER    the machine is joining a managed cluster, is recovering, or is fenced
  * ZMQNET_EPROTO      the snapshot was corrupt or had disappeared in each of three attempts
  * ZMQNET_ESTATE      the replica cannot take a snapshot or has not been started, or the existing
- *                    file is further ahead or from an unrelated log
+ *                    file is not a backup, is further ahead, or is from an unrelated log
  * ZMQNET_ESECURITY   the client's key lacks the right `operate`
  * ZMQNET_EDEADLK     the function was called from a callback
  * Any thread, and several threads at once. Blocks for at most the timeout, plus the time for disk

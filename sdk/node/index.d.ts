@@ -843,7 +843,8 @@ declare class MeshNode<
      * Write a backup for `restore`, as `zmqnet backup` does. The backup covers every entry that was
      * acknowledged before this call. A replica backs up its own state. The backups of one node run
      * one at a time. Aborting the `signal` stops a running backup.
-     * @param path a regular file. An existing file is replaced only by a complete, verified backup
+     * @param path a regular file. An existing file is replaced only if it is an earlier backup, and
+     * only by a complete, verified backup
      * @returns the index of the backup's last entry
      * @throws {NoLeader | NeverSent | Unknown | MeshError} Unknown means that the backup timed out
      */

@@ -37,7 +37,8 @@ export interface SandboxBase<Commands extends Methods, Queries extends Methods> 
      * @throws {Failed} if a migration fails
      */
     upgrade<C extends Methods, Q extends Methods>(definition: Definition<C, Q>): Sandbox<C, Q>;
-    /** Writes the data, the timers and the tasks as an export, for {@link checkUpgrades}. */
+    /** Writes the data, the timers and the tasks as an export, for {@link checkUpgrades}. Throws
+     * `MeshError` if another kind of file is at that path. */
     save(path: string): void;
 }
 

@@ -7,6 +7,7 @@
 
 #include "addon.h"
 #include "cluster/directory.h"
+#include "log/backup/overwrite.h"
 #include "service/settings.h"
 
 /* Turns a Buffer of NUL-terminated "NAME=VALUE" into an environ(7), which the caller frees. Returns
@@ -168,4 +169,12 @@ napi_value addon_list_backups(napi_env env, napi_callback_info info)
     const char *log = JS_TO_TEXT(env, arguments.at[1]);
     int rc = zmqnet_backup_list(dir, log, add_backup, &list, &diag);
     return rc == 0 ? list.files : js_check(env, rc, diag.text);
+}
+
+napi_value addon_check_export_path(napi_env env, napi_callback_info info)
+{
+    struct zmqnet_diag diag = {0};
+    const char *path = JS_TO_TEXT(env, js_arguments(env, info).at[0]);
+    int rc = zn_overwrite_check_jsonl(path, &diag);
+    return js_check(env, rc, diag.text);
 }

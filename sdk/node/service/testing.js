@@ -2,6 +2,7 @@
 /* sandbox(): runs a service in the calling thread, for a unit test. */
 import * as fs from "node:fs";
 import { dirname } from "node:path";
+import { addon } from "../addon.cjs";
 import { AUTHORITIES, SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, STATUS, errorOf } from "../errors.js";
 import { tooLarge } from "../explain.js";
@@ -28,6 +29,7 @@ function bytesOf(text) {
 
 function save(world, path) {
     checkRequired({ path });
+    addon.checkExportPath(path);
     fs.mkdirSync(dirname(path), { recursive: true });
     const fd = fs.openSync(path, "w");
     try {

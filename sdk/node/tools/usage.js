@@ -10,6 +10,7 @@ const OPTIONS = {
     key: { value: "FILE", text: "the secret key file" },
     program: { value: "NAME", text: "the name under which the service is stored" },
     backup: { value: "BACKUP", text: "read this backup instead of the running service" },
+    force: { text: "replace FILE even if it is not an export" },
     unused: {
         value: "NAME",
         multiple: true,
@@ -24,7 +25,7 @@ const SUBCOMMANDS = {
     export: {
         run: ["data.js", "exportData"],
         operands: ["file"],
-        options: [...PLACE, "backup"],
+        options: [...PLACE, "backup", "force"],
         text: "Write a running service or a backup as JSON Lines.",
         more:
             "The file includes timers, tasks, idempotency keys, the version and removed fields. " +

@@ -5,6 +5,7 @@
 
 #include "base/parse.h"
 #include "cluster/directory.h"
+#include "log/backup/overwrite.h"
 #include "log/host/limits.h"
 #include "os/memory.h"
 #include "os/program.h"
@@ -197,6 +198,18 @@ static PyObject *list_backups(PyObject *module, PyObject *args)
     return fail(&diag);
 }
 
+/* check_export_path(path) fails if an export in JSON Lines must not replace that file. */
+static PyObject *check_export_path(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag = {0};
+    const char *path;
+    int status;
+    if (!PyArg_ParseTuple(args, "y", &path))
+        return nullptr;
+    PY_BLOCKING(status = zn_overwrite_check_jsonl(path, &diag));
+    return py_outcome(status, &diag);
+}
+
 /* Returns only the number. */
 static PyObject *default_records_limit(PyObject *module, PyObject *unused)
 {
@@ -214,6 +227,7 @@ bool py_add_service(PyObject *module)
         PY_METHOD("parse_duration_us", parse_duration_us, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
         PY_METHOD("list_backups", list_backups, METH_VARARGS),
+        PY_METHOD("check_export_path", check_export_path, METH_VARARGS),
         PY_METHOD("default_records_limit", default_records_limit, METH_NOARGS),
         {0},
     };

@@ -55,6 +55,7 @@ def make_parser() -> Parser:
     )
     add_target(p)
     p.add_argument("file", metavar="FILE", help="the file to write, or - for standard output")
+    p.add_argument("--force", action="store_true", help="replace FILE even if it is not an export")
     add_backup(p)
 
     p = add(

@@ -318,7 +318,8 @@ class Node:
         The backup includes every entry that was acknowledged before the call. A replica backs up
         its own state. To restore the backup, use the option `restore`.
 
-        path     A regular file. An existing file is replaced only by a complete, verified backup.
+        path     A regular file. An existing file is replaced only if it is an earlier backup, and
+                 only by a complete, verified backup.
         timeout  Seconds for the whole backup, which may exceed 300. By default there is no limit.
 
         Raises Unknown after a timeout. It can also raise NoLeader, NeverSent or another Error.

@@ -10,6 +10,7 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "base/units.h"
+#include "log/backup/overwrite.h"
 #include "log/protocols/survivors.h"
 #include "mesh/loop/module.h"
 #include "mesh/peers/placement.h"
@@ -729,6 +730,16 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 
 /* ---- the file that is to be replaced ---- */
 
+int zn_backup_check_kind(struct zn_backup *b, const struct zn_destination *to)
+{
+    if (b->options.force || to->is_inherited)
+        return 0;
+    int rc = zn_overwrite_check(to->directory_fd, to->name, ZN_OUTPUT_BACKUP, &b->diag);
+    if (rc != 0)
+        b->failure = rc == ZMQNET_ESTATE ? ZN_BACKUP_OTHER_KIND : ZN_BACKUP_UNCOMPARED;
+    return rc;
+}
+
 /* Fails if the existing file may have entries that the new backup lacks. Within one Raft group that
  * is Raft's rule (log/protocols/survivors.h), by which a longer tail of uncommitted entries from an
  * older term is behind. A restore supersedes all that came before it
@@ -775,7 +786,7 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
     return 0;
 }
 
-/* A corrupt file cannot be restored, so it may go. An error of the disk proves nothing. */
+/* A corrupt backup cannot be restored, so it may go. An error of the disk proves nothing. */
 static int check_existing(struct zn_backup *b, const struct zn_destination *to)
 {
     struct zn_snapshot_reader existing;
@@ -832,9 +843,13 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
     /* The caller might be the thread that drives the node. */
     if (zmqnet_node_name(node)[0] != '\0' && (rc = zn_node_may_block(node)) != 0)
         return fail_locally(b, rc);
-    rc = zn_backup_choose(b);
+    rc = zn_backup_check_kind(b, to);
+    if (rc == 0)
+        rc = zn_backup_choose(b);
     if (rc == 0)
         rc = zn_backup_fetch(b, to);
+    if (rc == 0)
+        rc = zn_backup_check_kind(b, to);
     if (rc == 0 && is_called_off(b))
         rc = fail_locally(b, ZMQNET_ECLOSED);
     return rc != 0 ? rc : zn_backup_publish(b, to);
@@ -879,7 +894,12 @@ int zmqnet_raft_backup_until(zmqnet_node *node, const char *log, const char *pat
     if (rc == 0 && index)
         *index = b.check.header.of.index;
     bool is_kept = b.failure == ZN_BACKUP_BEHIND || b.failure == ZN_BACKUP_UNRELATED;
-    if (rc != 0)
+    if (rc != 0 && b.failure == ZN_BACKUP_OTHER_KIND)
+        zn_error_set_for_path(
+            diag, rc, path,
+            " was not replaced, because %s. Back up to another file, or move this file aside",
+            b.diag.text);
+    else if (rc != 0)
         zn_error_set_for_path(diag, rc, path, ": the backup%s%s failed: %s%s",
                               b.via[0] ? " from " : "", b.via, b.diag.text,
                               is_kept ? ". Back up to another file, or move this file aside" : "");

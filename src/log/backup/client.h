@@ -71,7 +71,7 @@ struct zn_backup_options {
     bool survivors;
     /* With `survivors`: the caller has just found no leader, so the backup waits for none. */
     bool is_leaderless;
-    /* Replace the existing file even if it is further ahead, or is from an unrelated log. */
+    /* Replace the existing file, whatever it contains. */
     bool force;
     /* The caller verifies the file itself and then removes it, so it is not synced or read back. */
     bool is_temporary;
@@ -107,6 +107,7 @@ enum zn_backup_failure {
     ZN_BACKUP_BEHIND,     /* the existing file is further ahead, and is kept */
     ZN_BACKUP_UNRELATED,  /* the existing file is from an unrelated log or shard, and is kept */
     ZN_BACKUP_UNCOMPARED, /* the existing file cannot be read, and is kept */
+    ZN_BACKUP_OTHER_KIND, /* the existing file is not a backup, and is kept */
 };
 
 /* The survivors' answers. The arrays are in the order of the peers file. */
@@ -162,6 +163,9 @@ struct zn_backup {
  * `options.series` must be set. */
 struct zn_backup_prepared zn_backup_prepare(const struct zn_backup_options *options);
 
+/* For a destination that the user has named: fails if another kind of file is there. Call it before
+ * the backup begins, and again before zn_backup_publish(), because a transfer may take hours. */
+[[nodiscard]] int zn_backup_check_kind(struct zn_backup *b, const struct zn_destination *to);
 int zn_backup_choose(struct zn_backup *b);
 /* Transfers the backup to `to`, which must be open. */
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to);

@@ -12,6 +12,9 @@ void zn_export_require_sqlite(struct zn_export *x)
         "this zmqnet was built without SQLite, so it can export only JSON Lines");
 }
 
+/* The export fails anyway, and says why. */
+bool zn_export_is_own_database(const char *path) { return true; }
+
 void zn_export_sqlite(struct zn_export *x, const char *path, const char *shown)
 {
     zn_export_require_sqlite(x);

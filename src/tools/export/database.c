@@ -7,14 +7,14 @@
 #include "tools/export/times.h"
 
 #define VFS_NAME "zmqnet"
+#define PAGE_BYTES "32768"
+#define CREATE_RECORDS "CREATE TABLE records (key, value)"
 
 /* An unfinished file is discarded, so it needs no journal. The caller syncs the finished file. */
 static const char setup[] =
-    "PRAGMA page_size = 32768; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;"
+    "PRAGMA page_size = " PAGE_BYTES "; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;"
     "PRAGMA locking_mode = EXCLUSIVE; PRAGMA temp_store = FILE;"
     "PRAGMA cache_size = -2048; PRAGMA secure_delete = OFF;";
-
-static const char create_records[] = "CREATE TABLE records (key, value)";
 
 static const char create_built_in[] =
     "CREATE TABLE " ZN_TABLE_FIELDS " (name TEXT, value, " ZN_COLUMN_JSON " TEXT);"
@@ -164,6 +164,8 @@ static void create_table(struct zn_database *db, const struct zn_table *table)
     zn_text_free(&sql);
 }
 
+/* SQLite would resolve a path in /proc/self/fd by itself. It would then refuse a result of more
+ * than 512 bytes, and could reach another directory than the one that the caller has opened. */
 static int keep_path(sqlite3_vfs *vfs, const char *path, int bytes_max, char *full_path)
 {
     (void)vfs;
@@ -171,14 +173,15 @@ static int keep_path(sqlite3_vfs *vfs, const char *path, int bytes_max, char *fu
                                                                           : SQLITE_CANTOPEN;
 }
 
-/* SQLite would resolve a path in /proc/self/fd by itself. It would then refuse a result of more
- * than 512 bytes, and could reach another directory than the one that the caller has opened. */
-static int register_vfs(void)
+static int set_up_sqlite(void)
 {
     static sqlite3_vfs vfs;
+    if (vfs.zName)
+        return SQLITE_OK;
+    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0); /* saves a mutex for each allocation */
     const sqlite3_vfs *standard = sqlite3_vfs_find(NULL);
-    if (vfs.zName || !standard)
-        return standard ? SQLITE_OK : SQLITE_NOMEM;
+    if (!standard)
+        return SQLITE_NOMEM;
     vfs = *standard;
     vfs.zName = VFS_NAME;
     vfs.xFullPathname = keep_path;
@@ -192,8 +195,7 @@ void zn_database_open(struct zn_database *db, struct zn_export *x, const char *p
     db->has_schema = zn_layout_open(x, &db->tables.layout);
     if (db->has_schema)
         zn_tables_plan(x, &db->tables);
-    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0); /* saves a mutex for each allocation */
-    if (!zn_database_check(db, register_vfs()))
+    if (!zn_database_check(db, set_up_sqlite()))
         return;
     sqlite3_free(sqlite3_temp_directory);
     sqlite3_temp_directory = sqlite3_mprintf("%s", x->directory);
@@ -201,7 +203,7 @@ void zn_database_open(struct zn_database *db, struct zn_export *x, const char *p
     zn_database_check(db, sqlite3_open_v2(path ? path : "", &db->sqlite, flags, VFS_NAME));
     execute(db, setup);
     execute(db, "BEGIN");
-    execute(db, db->has_schema ? create_built_in : create_records);
+    execute(db, db->has_schema ? create_built_in : CREATE_RECORDS);
     for (size_t i = 0; i < db->tables.layout.stored_n && !x->has_failed; i++)
         if (db->tables.at[i].exists)
             create_table(db, &db->tables.at[i]);
@@ -356,4 +358,36 @@ void zn_export_sqlite(struct zn_export *x, const char *path, const char *shown)
     zn_database_open(&db, x, path, shown);
     zn_database_fill(&db);
     zn_database_close(&db);
+}
+
+/* ---- recognising an export ---- */
+
+/* Indexes and views contain no data of their own, so they do not matter. */
+static const char is_export[] =
+    "SELECT (SELECT page_size FROM pragma_page_size) = " PAGE_BYTES " AND min("
+    "  sql = '" CREATE_RECORDS "' OR name GLOB 'sqlite_stat*'"
+    "  OR name IN ('" ZN_TABLE_FIELDS "', '" ZN_TABLE_WORK "', '" ZN_TABLE_OUTCOMES "')"
+    "  OR sql GLOB '*" ZN_COLUMN_KEY_JSON " TEXT, " ZN_COLUMN_JSON " TEXT)')"
+    " FROM sqlite_master WHERE type = 'table'";
+
+bool zn_export_is_own_database(const char *path)
+{
+    /* Without `immutable`, even a reader may create or recover the files beside a database. */
+    struct zn_text uri = {0};
+    zn_text_add(&uri, "file:");
+    for (; *path != '\0'; path++)
+        zn_text_printf(&uri, "%%%02x", (unsigned char)*path);
+    zn_text_add(&uri, "?immutable=1");
+
+    const int flags = SQLITE_OPEN_READONLY | SQLITE_OPEN_URI;
+    sqlite3 *sqlite = nullptr;
+    sqlite3_stmt *statement = nullptr;
+    bool is_own = !uri.failed && set_up_sqlite() == SQLITE_OK &&
+                  sqlite3_open_v2(uri.bytes, &sqlite, flags, VFS_NAME) == SQLITE_OK &&
+                  sqlite3_prepare_v2(sqlite, is_export, -1, &statement, nullptr) == SQLITE_OK &&
+                  sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0) == 1;
+    sqlite3_finalize(statement);
+    sqlite3_close(sqlite);
+    zn_text_free(&uri);
+    return is_own;
 }

@@ -62,6 +62,9 @@ void zn_export_jsonl(struct zn_export *x, zn_export_write_fn *write);
 
 /* Fails if the command was built without SQLite. */
 void zn_export_require_sqlite(struct zn_export *x);
+/* Whether the SQLite database at the absolute `path` is an export, to which nobody has added a
+ * table. Changes and creates no file. */
+[[nodiscard]] bool zn_export_is_own_database(const char *path);
 /* Fills the empty file at the absolute `path`, but does not sync it. Messages call it `shown`. */
 void zn_export_sqlite(struct zn_export *x, const char *path, const char *shown);
 

@@ -19,6 +19,7 @@ from support.wait import wait_until
 
 # The stamp of storage format 7. Nothing after the stamp of another format is read.
 EARLIER_BACKUP = bytes.fromhex("7a6d716e6574534e0700000000000000dcded1d4026b6188") + bytes(1000)
+TRUNCATED_BACKUP = EARLIER_BACKUP[:12]
 
 
 @pytest.fixture(name="log")
@@ -67,7 +68,7 @@ def test_each_call_fails_once(log):
     file = folder / "nightly"
 
     def backup(n, **more):
-        file.write_bytes(b"the last backup")
+        file.write_bytes(TRUNCATED_BACKUP)
         asan = env.clean().get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
         done = log.zmqnet(
             "backup",
@@ -85,25 +86,27 @@ def test_each_call_fails_once(log):
 
     done, calls = backup(-1)
     assert done.code == 0 and is_sound(log, file) and file.stat().st_mode & 0o777 == 0o600, done
-    assert [
-        call for call, _ in itertools.groupby(calls)
-    ] == "open create write sync open read open read rename open sync".split()
+    assert (
+        [call for call, _ in itertools.groupby(calls)]
+        == "open create open read write sync open read open read open read rename open sync".split()
+    )
     for n, call in enumerate(calls):
         done, _ = backup(n)
         assert f"call {call} fails" in done.err
-        is_retried = calls.index("sync") < n < calls.index("rename")
+        is_check_of_kind = calls.index("create") < n < calls.index("write")
+        is_retried = is_check_of_kind or calls.index("sync") < n < calls.index("rename")
         assert (
             done.code == 0 if is_retried else done.code == 1 and "Input/output error" in done.err
         ), done
         if is_retried or n > calls.index("rename"):
             assert is_sound(log, file)
         else:
-            assert file.read_bytes() == b"the last backup"
+            assert file.read_bytes() == TRUNCATED_BACKUP
     done, _ = backup(calls.index("write") + 1, FAIL_SILENTLY="1")
     assert (
         done.code == 1
         and "cannot be read back" in done.err
-        and file.read_bytes() == b"the last backup"
+        and file.read_bytes() == TRUNCATED_BACKUP
     ), done
 
 
@@ -265,6 +268,44 @@ def test_a_backup_can_be_written_to_pipes_and_devices(log):
     assert shell(log, '"$@" - | head -c 1 > got')[0] == 1
     code, said = shell(log, '"$@" - > /dev/full')
     assert code == 1 and "No space left" in said
+
+
+def test_a_backup_replaces_only_a_backup(log):
+    (log.dir / "all").mkdir()
+    (log.dir / "link").symlink_to("notes")
+    notes, of_all = log.dir / "notes", log.dir / "all/raft.backup"
+    for file in notes, of_all:
+        file.write_text("mine")
+    assert log.zmqnet("backup", "copy").code == 0
+    snapshot = max((log.dir / "alpha/raft").glob("snapshot-*"))
+    for args, why in [
+        (["notes"], "it is not a backup"),
+        (["link"], "it is not a backup"),
+        (["--all", "all"], "it is not a backup"),
+        ([snapshot], "it is a part of a data directory"),
+    ]:
+        done = log.zmqnet("backup", *args, extra_env={"ZMQNET_FORCE": "1"})
+        assert done.code == 1 and f"was not replaced, because {why}" in done.err, done
+        assert "--force" in done.err
+    assert "notes was not replaced, because it is not a backup" in result_of(
+        start_call(log, "notes")
+    )
+    assert notes.read_text() == of_all.read_text() == "mine" and not temporaries(log)
+
+    assert log.zmqnet("backup", "--force", "link").code == 0 and is_sound(log, notes)
+    assert log.zmqnet("backup", "--force", "--all", "all").code == 0 and is_sound(log, of_all)
+    for bytes_n in 0, 4, 5000:
+        os.truncate(notes, bytes_n)
+        assert log.zmqnet("backup", "notes").code == 0 and is_sound(log, notes)
+
+
+def test_a_file_that_appears_during_a_backup_is_kept(log):
+    log.pause("alpha")
+    backup = log.spawn_zmqnet("backup", "-n", "alpha", "-t", "60s", "notes")
+    wait_until(lambda: temporaries(log), 30, "the backup has begun")
+    (log.dir / "notes").write_text("mine")
+    log.resume("alpha")
+    assert backup.wait(60) == 1 and (log.dir / "notes").read_text() == "mine"
 
 
 def test_a_backup_follows_only_the_link_that_it_was_given(log):

@@ -6,6 +6,7 @@ import concurrent.futures
 import copy
 import datetime
 import inspect
+import os
 import pathlib
 import typing
 
@@ -13,7 +14,7 @@ from pydantic_core import from_json
 
 from .. import _native as lib
 from .._explain import too_large
-from ..results import Error, Path, Refused
+from ..results import Error, Path, Refused, check
 from . import exchange
 from .definition import Definition
 from .executor import ABORTED, FAILED, Executor, Reply, capture_context
@@ -136,7 +137,10 @@ class Sandbox[S]:
 
     def save(self, path: Path) -> None:
         """Writes the state to a file, and creates its directory. Save one file for each release, so
-        that check_upgrades() can test the later releases on it. The file is an export."""
+        that check_upgrades() can test the later releases on it. The file is an export.
+
+        Raises Error if another kind of file is at that path."""
+        check(*lib.check_export_path(os.fsencode(path)))
         pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
         with open(path, "wb") as file:
             file.writelines(line + b"\n" for line in exchange.lines_of(self._world.read()))

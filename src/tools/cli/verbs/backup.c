@@ -159,6 +159,7 @@ static int report_failure(const struct backup *b)
         return zn_command_problem(o, ZN_PROBLEM_FAILED, o->all ? "" : UNRELATED_HINT,
                                   "%s was not replaced, because %s", b->path, why);
     case ZN_BACKUP_UNCOMPARED:
+    case ZN_BACKUP_OTHER_KIND:
         return zn_command_problem(o, ZN_PROBLEM_FAILED,
                                   "back up to another file, or add --force to overwrite this file",
                                   "%s was not replaced, because %s", b->path, why);
@@ -379,12 +380,16 @@ static int take(struct backup *b, const char *log, const char *path)
                                     .on_progress = show_progress,
                                     .on_failover = show_failover,
                                 }};
-    int rc = zn_backup_choose(&b->job);
+    int rc = zn_backup_check_kind(&b->job, &b->to);
+    if (rc == 0)
+        rc = zn_backup_choose(&b->job);
     explain_choice(b);
     b->asked_us = zn_clock_us();
     b->progress_us = b->asked_us;
     if (rc == 0)
         rc = zn_backup_fetch(&b->job, &b->to);
+    if (rc == 0)
+        rc = zn_backup_check_kind(&b->job, &b->to);
     if (!b->o.all)
         set_timer(0); /* the backup is whole, or has failed */
     if (rc == 0 && !b->to.is_stream && !b->is_temporary)

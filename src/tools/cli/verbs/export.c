@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "log/backup/destination.h"
+#include "log/backup/overwrite.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/source.h"
@@ -56,28 +57,37 @@ static bool write_lines(struct zn_text *text)
 
 /* ---- the file that is to be replaced ---- */
 
-static bool is_backup(const struct zn_destination *to)
+/* A path by which SQLite reaches a file in the directory of the destination. */
+struct sibling {
+    char path[sizeof "/proc/self/fd/2147483647/" + NAME_MAX];
+};
+
+static struct sibling sibling_named(const char *name)
 {
-    struct zn_snapshot_reader reader;
-    struct zn_fault fault;
-    zn_snapshot_open_named(&reader, to->directory_fd, to->name, &fault); /* it may be truncated */
-    bool has_header = reader.header.of.bytes != 0;
-    zn_snapshot_close(&reader);
-    return has_header;
+    struct sibling sibling;
+    snprintf(sibling.path, sizeof sibling.path, "/proc/self/fd/%d/%s", job.to.directory_fd, name);
+    return sibling;
 }
 
-/* Whether the file is missing or empty, or begins as an export does. Any other file might be a
- * damaged or unreadable backup, or a part of a data directory. */
-static bool may_replace(const struct zn_destination *to)
+[[noreturn]] static void refuse_to_replace(const struct zn_options *o, const char *why)
 {
-    static const char sqlite[] = "SQLite format 3";
-    char head[sizeof sqlite] = "";
-    int fd = zn_fs_open(to->directory_fd, to->name, O_RDONLY | O_NONBLOCK);
-    if (fd < 0)
-        return errno == ENOENT;
-    ssize_t n = zn_fs_pread(fd, head, sizeof head, 0);
-    zn_fs_close(&fd);
-    return n == 0 || memcmp(head, "{\"", 2) == 0 || memcmp(head, sqlite, sizeof sqlite) == 0;
+    zn_command_fail(o, ZN_PROBLEM_USAGE,
+                    "name another file, or remove this file first. On the command line, --force "
+                    "overwrites it",
+                    "%s was not replaced, because %s", job.path, why);
+}
+
+static void check_kind(const struct zn_options *o, bool is_jsonl)
+{
+    struct zmqnet_diag why;
+    struct stat file;
+    enum zn_output_kind kind = is_jsonl ? ZN_OUTPUT_JSONL : ZN_OUTPUT_SQLITE;
+    if (zn_overwrite_check(job.to.directory_fd, job.to.name, kind, &why) != 0)
+        refuse_to_replace(o, why.text);
+    bool is_database =
+        !is_jsonl && zn_fs_lstat(job.to.directory_fd, job.to.name, &file) == 0 && file.st_size > 0;
+    if (is_database && !zn_export_is_own_database(sibling_named(job.to.name).path))
+        refuse_to_replace(o, "this database is not an export, or has other tables too");
 }
 
 /* SQLite would apply the journal of the previous database to the new one, and corrupt it. */
@@ -92,6 +102,17 @@ static void check_journal(const struct zn_options *o, const char *suffix)
                         "%s was not replaced, because its journal %s exists", job.path, name);
 }
 
+/* Exits if the export must not replace the file. */
+static void check_existing(const struct zn_options *o, bool is_jsonl)
+{
+    if (!o->force && !job.to.is_inherited)
+        check_kind(o, is_jsonl);
+    if (!is_jsonl) {
+        check_journal(o, "-wal");
+        check_journal(o, "-journal");
+    }
+}
+
 /* Changes no file. */
 static void find_destination(const struct zn_options *o, bool is_jsonl)
 {
@@ -104,18 +125,7 @@ static void find_destination(const struct zn_options *o, bool is_jsonl)
     if (job.to.is_stream && !is_jsonl)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "name a regular file, or add --jsonl",
                         "%s is not a regular file, which a SQLite database needs", job.path);
-    if (!job.to.is_stream && is_backup(&job.to))
-        zn_command_fail(o, ZN_PROBLEM_USAGE,
-                        "name another file. To export a backup, pass it with --backup",
-                        "the export would replace the backup %s", job.path);
-    if (!job.to.is_stream && !may_replace(&job.to))
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "name another file, or remove this file first",
-                        "%s was not replaced, because it is unreadable or is not an export",
-                        job.path);
-    if (!is_jsonl) {
-        check_journal(o, "-wal");
-        check_journal(o, "-journal");
-    }
+    check_existing(o, is_jsonl);
 }
 
 /* ---- the new file ---- */
@@ -137,16 +147,15 @@ static bool open_destination(void)
     return true;
 }
 
-static void write_destination(struct zn_export *x, bool is_jsonl)
+static void write_destination(const struct zn_options *o, struct zn_export *x, bool is_jsonl)
 {
-    char path[sizeof "/proc/self/fd/2147483647/" + sizeof job.to.temporary];
-    snprintf(path, sizeof path, "/proc/self/fd/%d/%s", job.to.directory_fd, job.to.temporary);
     if (is_jsonl)
         zn_export_jsonl(x, write_lines);
     else
-        zn_export_sqlite(x, path, job.path);
+        zn_export_sqlite(x, sibling_named(job.to.temporary).path, job.path);
     if (x->has_failed || job.to.is_stream)
         return;
+    check_existing(o, is_jsonl); /* another program may have created or opened it meanwhile */
     if (zn_destination_sync(&job.to) != 0 || zn_destination_publish(&job.to) != 0)
         fail_to_write();
 }
@@ -182,7 +191,7 @@ int zn_cmd_export(const struct zn_options *given)
         o.json = false; /* nothing but the export may go there */
     zn_source_open(&o, &job.source, !is_jsonl);
     if (open_destination())
-        write_destination(x, is_jsonl);
+        write_destination(&o, x, is_jsonl);
     else
         fail_to_write();
     zn_destination_close(&job.to);
