@@ -376,15 +376,61 @@ def test_errors_and_timeouts_become_exceptions():
             zmqnet.sql(ledger, endless, timeout=0.2)
         with pytest.raises(TypeError):
             zmqnet.sql(ledger, "SELECT ?", [1])
-        assert rows(ledger, "SELECT length(?)", "x" * 131069) == [(131069,)]
-        with pytest.raises(ValueError, match="at most 131071 bytes"):
-            zmqnet.sql(ledger, "SELECT ?", "x" * 131070)
+        large = "é\0\n" * (1 << 20)
+        assert rows(ledger, f"SELECT ?, ? -- {'x' * (1 << 20)}", large, large.encode()) == [
+            (large, large.encode())
+        ]
         assert rows(ledger, "-- a comment\nSELECT ?, ?, ?", "--json", "1", -1) == [
             ("--json", "1", -1)
         ]
     with pytest.raises(zmqnet.NeverSent):
         zmqnet.export(ledger, "file")
     assert not os.path.exists("file")
+
+
+# Stands in for the command. It fills both of its outputs before it reads, or ends without reading.
+COMMAND = f"""#!{sys.executable}
+import json, sys
+if "--backup=early" in sys.argv:
+    sys.exit("it has ended early")
+print("x" * (1 << 20), file=sys.stderr, flush=True)
+print(json.dumps({{"row": {{"text": "x" * (1 << 20)}}}}), flush=True)
+print(json.dumps({{"row": {{"text": " ".join(sys.argv)}}}}))
+print(json.dumps({{"row": {{"text": json.load(sys.stdin)[1][:6]}}}}))
+print(json.dumps({{"ok": True, "warnings": []}}))
+"""
+CALLERS = {
+    "python": """
+import zmqnet
+ask = lambda source: zmqnet.sql(source, "SELECT 'secret', ?", "secret" * (1 << 20))
+print(*[row["text"] for row in ask("late")[1:]], sep="\\n")
+try:
+    ask("early")
+except zmqnet.Error as error:
+    print(error)
+""",
+    "node": """
+import { sql } from "zmqnet";
+const ask = (source) => sql(source, "SELECT 'secret', ?", ["secret".repeat(1 << 20)]);
+for (const row of (await ask("late")).slice(1)) console.log(row.text);
+await ask("early").catch((error) => console.log(error.message));
+""",
+}
+
+
+@pytest.mark.parametrize("language", CALLERS)
+def test_a_query_and_its_values_go_through_a_pipe(tmp_path, language):
+    (tmp_path / "zmqnet").write_text(COMMAND)
+    (tmp_path / "zmqnet").chmod(0o700)
+    command, directory = [sys.executable, "-P", "-c"], tmp_path
+    if language == "node":
+        command, directory = ["node", "--input-type=module", "-e"], nodejs.tree()
+    variables = python.ENVIRONMENT | {"PATH": f"{tmp_path}{os.pathsep}{PATH}"}
+    done = proc.run(*command, CALLERS[language], cwd=directory, extra_env=variables, seconds=90)
+    assert done.code == 0, done
+    arguments, value, error = done.out.splitlines()
+    assert " sql " in arguments and "secret" not in arguments and value == "secret"
+    assert "has ended with the code 1. it has ended early" in error
 
 
 def test_the_columns_of_a_service_in_nodejs_are_inferred():

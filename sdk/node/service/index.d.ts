@@ -968,7 +968,7 @@ export type SqlValue = null | number | bigint | string | Buffer;
  * so use it for reports, and not for every request.
  *
  * @param values - One value for each `?` in the query. A `Date` is converted as it is in the
- * columns. Other users of the machine can see the values in the process list.
+ * columns.
  * @throws `MeshError` of the kind `"EINVAL"` if the query is wrong. It can also throw `NoLeader`,
  * `NeverSent` or another `MeshError`.
  */
@@ -982,8 +982,8 @@ export function sql<Row = Record<string, SqlValue>>(
 /**
  * Write a service's data to a SQLite file, or as JSON Lines if `path` ends with ".jsonl".
  *
- * Only its owner can read the file. An existing file is replaced only by a complete export. The
- * errors are those of {@link sql}.
+ * Only its owner can read the file. An existing file is replaced only if it is an export in the
+ * same format, and only by a complete export. The errors are those of {@link sql}.
  */
 export function exportData(
     source: DataSource,

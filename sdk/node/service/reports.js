@@ -19,9 +19,6 @@ const STATUSES = new Map([
     ["security", STATUS.ESECURITY],
 ]);
 
-/* Linux limits each argument of a command to 128 KiB, including the final zero. */
-const VALUE_BYTES_MAX = (128 << 10) - 1;
-
 /* The result of routesTo() for each open service, by its client. These functions are not methods
  * of a service, because they would take their names from the service's own commands. */
 export const places = new WeakMap();
@@ -30,7 +27,8 @@ export async function sql(source, query, values = [], options = {}) {
     if (typeof query !== "string" || !Array.isArray(values))
         throw new TypeError('sql() needs a query and an array, as in (shop, "SELECT ?", [1])');
     const texts = Array.from(values, (value, i) => at(`values[${i}]`, () => jsonOf(value)));
-    const lines = await run("sql", source, [query, ...texts], options);
+    const request = `[${[JSON.stringify(query), ...texts]}]`;
+    const lines = await run("sql", source, "-", request, options);
     return lines.map(({ row }) => {
         for (const name of Object.keys(row)) row[name] = revive(row[name]);
         return row;
@@ -40,20 +38,14 @@ export async function sql(source, query, values = [], options = {}) {
 export async function exportData(source, path, options = {}) {
     if (typeof path !== "string")
         throw new TypeError(`the path must be a string, not ${brief(path)}`);
-    await run("export", source, [isAbsolute(path) ? path : `./${path}`], options);
+    await run("export", source, isAbsolute(path) ? path : `./${path}`, "", options);
 }
 
 function jsonOf(value) {
     if (value === undefined) throw new TypeError("a value in SQL cannot be undefined. Use null");
     // The command would take the digits of a large number for an exact integer.
     const isLarge = Number.isInteger(value) && !Number.isSafeInteger(value);
-    const text = isLarge ? value.toExponential() : writeStored(value);
-    if (Buffer.byteLength(text) > VALUE_BYTES_MAX)
-        throw new RangeError(
-            `a value in SQL may take at most ${VALUE_BYTES_MAX} bytes as JSON. For a longer one, ` +
-                "call exportData(), and query the file with SQLite",
-        );
-    return text;
+    return isLarge ? value.toExponential() : writeStored(value);
 }
 
 /* ---- the command ---- */
@@ -91,8 +83,9 @@ async function readLines(stream) {
     return lines;
 }
 
-/* Returns the objects that the command prints before its verdict. */
-async function run(verb, source, operands, given) {
+/* Returns the objects that the command prints before its verdict. The user's data belongs in
+ * `input`, because other users can see the arguments of a process. */
+async function run(verb, source, operand, input, given) {
     const { signal } = checkOptions(given, ["signal"], SERVICE_RULES);
     const routes =
         typeof source === "string" ? [[`--backup=${source}`]] : places.get(source?.client);
@@ -100,17 +93,19 @@ async function run(verb, source, operands, given) {
         throw new TypeError("the source must be a result of open(), or the path of a backup");
     for (const route of routes) {
         try {
-            return await runWith(route, verb, operands, signal);
+            return await runWith(route, verb, operand, input, signal);
         } catch (error) {
             if (error?.status !== STATUS.ENEVERSENT || route === routes.at(-1)) throw error;
         }
     }
 }
 
-async function runWith(route, verb, operands, signal) {
+async function runWith(route, verb, operand, input, signal) {
     signal?.throwIfAborted();
-    const words = [verb, "--json", "--quiet", ...route, "--", ...operands];
-    const child = await startCommand(words, ["ignore", "pipe", "pipe"]);
+    const words = [verb, "--json", "--quiet", ...route, "--", operand];
+    const child = await startCommand(words, "pipe");
+    child.stdin.on("error", () => {}); // the command has ended early, and its output says why
+    child.stdin.end(input);
     const stop = () => child.kill(); // SIGTERM lets the command remove its temporary files
     if (signal?.aborted) stop();
     signal?.addEventListener("abort", stop);

@@ -121,8 +121,10 @@ for (const part of ["some fields of wide have no column", "odd._value is rounded
 await assert.rejects(sql(store, "SELECT * FROM typo"), { kind: "EINVAL", message: /typo/ });
 await assert.rejects(sql({}, "SELECT 1"), TypeError);
 await assert.rejects(sql(store, "SELECT ?", [undefined]), TypeError);
-assert.deepEqual(await rows("SELECT length(?)", ["x".repeat(131069)]), [[131069]]);
-await assert.rejects(sql(store, "SELECT ?", ["x".repeat(131070)]), /at most 131071 bytes/);
+const large = "é\0\n".repeat(1 << 20);
+assert.deepEqual(await rows("SELECT ?, ?", [large, Buffer.from(large)]), [
+    [large, Buffer.from(large)],
+]);
 const endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT max(i) FROM n";
 await assert.rejects(sql(store, endless, [], { signal: AbortSignal.timeout(200) }), {
     name: "TimeoutError",

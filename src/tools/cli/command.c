@@ -239,11 +239,11 @@ const struct zn_given_token *zn_command_token(const struct zn_options *o, const 
     return &token;
 }
 
-void zn_command_read_input(const struct zn_options *o, struct zn_text *input)
+bool zn_command_read_up_to(const struct zn_options *o, size_t bytes_max, struct zn_text *input)
 {
     char chunk[65536];
     ssize_t n;
-    while ((n = read(STDIN_FILENO, chunk, sizeof chunk)) != 0) {
+    while (input->n <= bytes_max && (n = read(STDIN_FILENO, chunk, sizeof chunk)) != 0) {
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
@@ -252,13 +252,18 @@ void zn_command_read_input(const struct zn_options *o, struct zn_text *input)
         zn_text_bytes(input, chunk, (size_t)n);
         if (input->failed)
             zn_command_fail(o, ZN_PROBLEM_USAGE, "", "out of memory while reading standard input");
-        if (input->n > ZMQNET_MESSAGE_MAX) {
-            struct zn_problem problem;
-            bool is_for_log = o->ordered || o->verb == ZN_VERB_query;
-            zn_problem_too_large(&problem, input->n, true,
-                                 is_for_log ? ZMQNET_ENTRY_MAX : ZMQNET_MESSAGE_MAX);
-            zn_command_exit(zn_command_report(o, &problem));
-        }
+    }
+    return input->n <= bytes_max;
+}
+
+void zn_command_read_input(const struct zn_options *o, struct zn_text *input)
+{
+    if (!zn_command_read_up_to(o, ZMQNET_MESSAGE_MAX, input)) {
+        struct zn_problem problem;
+        bool is_for_log = o->ordered || o->verb == ZN_VERB_query;
+        zn_problem_too_large(&problem, input->n, true,
+                             is_for_log ? ZMQNET_ENTRY_MAX : ZMQNET_MESSAGE_MAX);
+        zn_command_exit(zn_command_report(o, &problem));
     }
     if (input->n == 0)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "to send an empty message, pass \"\" as the argument",

@@ -45,6 +45,9 @@ void zn_command_range(const struct zn_options *o, const char *text, uint64_t *fi
 /* Reads the token for a join, into a static buffer. `typed` is the token on the command line, "-"
  * for standard input, or NULL. Call this function only once. Exits if a setting is wrong. */
 const struct zn_given_token *zn_command_token(const struct zn_options *o, const char *typed);
+/* Reads all of standard input. Returns false if that is longer than `bytes_max`. */
+[[nodiscard]] bool zn_command_read_up_to(const struct zn_options *o, size_t bytes_max,
+                                         struct zn_text *input);
 /* Reads all of standard input unchanged, so a trailing newline belongs to the message. Exits if the
  * input is empty, because cron and other programs start jobs with empty input. */
 void zn_command_read_input(const struct zn_options *o, struct zn_text *input);

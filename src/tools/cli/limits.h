@@ -15,6 +15,8 @@
 /* The maximum number of bytes of a message body that are printed, as text and as JSON. */
 #define ZN_PRINTED_MAX (4u << 10)
 #define ZN_PRINTED_JSON_MAX (64u << 10)
+/* The maximum size of a query and its values on the standard input of `zmqnet sql`. */
+#define ZN_SQL_INPUT_MAX (256u << 20)
 /* The maximum number of concurrent clients in `zmqnet bench`. */
 #define ZN_BENCH_CLIENTS_MAX 1000
 /* The maximum number of messages in flight per client in `zmqnet bench`. */

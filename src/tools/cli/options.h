@@ -29,7 +29,7 @@
     X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
     X(export, "FILE", 1, 1, "write the data of a service to a SQLite file, or as JSON Lines")      \
-    X(sql, "QUERY [VALUE...]", 1, INT_MAX, "run a SQL query on a copy of the data of a service")   \
+    X(sql, "QUERY|- [VALUE...]", 1, INT_MAX, "run a SQL query on a copy of a service's data")      \
     X(work, "", 0, 0, "show the timers and tasks of a service")                                    \
     X(retry, "[ID...]", 0, INT_MAX, "retry failing or suspended timers and tasks now")             \
     X(discard, "[ID...]", 0, INT_MAX, "delete timers and tasks without running them")              \

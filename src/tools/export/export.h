@@ -24,6 +24,7 @@
 #define ZN_TOOLS_EXPORT_EXPORT_H
 
 #include "records/scan.h"
+#include "tools/export/span.h"
 #include "tools/text/problem.h"
 
 /* The caller sets the first four fields, and zeroes all others. */
@@ -70,7 +71,7 @@ void zn_export_sqlite(struct zn_export *x, const char *path, const char *shown);
 
 struct zn_query {
     const char *sql;
-    char *const *values; /* of its parameters: JSON, or else plain text */
+    const struct zn_span *values; /* of its parameters: JSON, or else plain text */
     int values_n;
     bool json;
     zn_export_write_fn *write;

@@ -69,7 +69,7 @@ static void bind_values(struct zn_database *db, sqlite3_stmt *statement,
                        "the query has %d parameter%s, but the number of values is %d", wanted_n,
                        zn_text_s((uint64_t)wanted_n), query->values_n);
     for (int i = 0; i < query->values_n && !db->x->has_failed; i++) {
-        const struct zn_span text = zn_span_of(query->values[i]);
+        const struct zn_span text = query->values[i];
         struct zn_cell cell = {ZN_CLASS_TEXT, .bytes = text};
         if (zn_span_is_json(text)) {
             const struct zn_value value = zn_value_of(text, &plain, !zn_span_is_number(text));

@@ -23,9 +23,9 @@ class Directory:
         recorded.unpack("0.4.0", path)
         (path / "tmp").mkdir()
 
-    def zmqnet(self, *args, code=0, before=()):
+    def zmqnet(self, *args, code=0, before=(), stdin=b""):
         variables = {"TMPDIR": str(self.path / "tmp")}
-        done = proc.run(*before, env.ZMQNET, *args, cwd=self.path, extra_env=variables)
+        done = proc.run(*before, env.ZMQNET, *args, cwd=self.path, extra_env=variables, stdin=stdin)
         assert done.code == code and not os.listdir(self.path / "tmp"), done
         return done
 
@@ -171,8 +171,9 @@ def test_a_query_that_writes_or_is_wrong_is_refused(here, query, text):
 
 
 def test_a_failed_export_changes_no_file(here):
-    for name in "old.db", "old.jsonl", "open.db", "open.db-wal":
-        (here.path / name).write_text('{"old": 1}')
+    for name in "old.db", "old.jsonl", "open.db":
+        here.export(name)
+    (here.path / "open.db-wal").write_text("changes")
     (here.path / "damaged").write_bytes(b"?" + (here.path / "python.backup").read_bytes()[1:])
     large = here.path / "records-survivors.backup"
     (here.path / "truncated").write_bytes(large.read_bytes()[:-1])
@@ -190,10 +191,11 @@ def test_a_failed_export_changes_no_file(here):
         assert text in here.export("old.db", backup=backup, code=code).err
         assert here.sql("SELECT 1", backup=backup, code=code).out == ""
     for args, code, text in [
-        (["python.backup"], 2, "would replace the backup"),
-        (["--jsonl", "truncated"], 2, "would replace the backup"),
-        (["damaged"], 2, "is not an export"),
+        (["python.backup"], 2, "it is a backup, and not a SQLite database"),
+        (["--jsonl", "truncated"], 2, "it is a backup, and not an export in JSON Lines"),
+        (["damaged"], 2, "it is not a SQLite database"),
         (["open.db"], 1, "its journal open.db-wal exists"),
+        (["--force", "open.db"], 1, "its journal open.db-wal exists"),
         (["/dev/null"], 2, "not a regular file"),
         (["missing/new.db"], 1, "No such file"),
         (["--log-name", "Other", "old.db"], 2, "a backup of Jobs, and not of Other"),
@@ -203,6 +205,69 @@ def test_a_failed_export_changes_no_file(here):
         done = here.export(name, code=1, before=["prlimit", "--fsize=1000"])
         assert "cannot be written: File too large" in done.err, done
     assert contents(here.path) == before
+
+
+def run_script(path, script):
+    with contextlib.closing(sqlite3.connect(path)) as database:
+        database.executescript(script)
+
+
+def test_an_export_replaces_only_an_export(here):
+    for name in "extended.db", "export-as-database":
+        here.export(name)
+    here.export("--jsonl", "export-as-lines")
+    run_script(here.path / "extended.db", "CREATE TABLE notes (text)")
+    run_script(here.path / "same-table.db", "CREATE TABLE records (key, value)")
+    run_script(here.path / "wal.db", "PRAGMA journal_mode = WAL; CREATE TABLE users (name)")
+    (here.path / "import.jsonl").write_text('{"type":"field","name":"a","value":1}\n')
+    (here.path / "link").symlink_to("same-table.db")
+    others = [
+        *(["extended.db"], ["link"], ["same-table.db"], ["wal.db"], ["import.jsonl"]),
+        *(["export-as-lines"], ["--jsonl", "export-as-database"], ["--jsonl", "node-work.json"]),
+    ]
+    before = contents(here.path)
+    for args in others:
+        done = here.export(*args, code=2, before=["env", "ZMQNET_FORCE=1"])
+        assert "was not replaced" in done.err and "--force" in done.err, done
+    assert contents(here.path) == before
+    for args in others:
+        here.export("--force", *args)
+        here.export(*args)
+
+
+def test_an_export_replaces_an_earlier_export_and_an_empty_file(here):
+    for name in "100% ?#.db", "nightly.jsonl":
+        (here.path / name).touch()
+        for backup in "python.backup", "node.backup":
+            here.export(name, backup=backup)
+    run_script(
+        here.path / "100% ?#.db",
+        "CREATE INDEX i ON jobs (title); CREATE VIEW v AS SELECT 1; ANALYZE; VACUUM",
+    )
+    for _ in range(2):
+        here.export("100% ?#.db", backup="records.backup")
+    os.truncate(here.path / "nightly.jsonl", 100)
+    here.export("nightly.jsonl")
+    assert here.export("--jsonl", "/dev/stdout").out == (here.path / "nightly.jsonl").read_text()
+
+
+def test_a_query_and_its_values_can_come_from_standard_input(here):
+    script = b"\xef\xbb\xbf-- a comment\r\nSELECT ?,\r\n  2;\r\n"
+    assert here.rows("-", "a", stdin=script) == [("a", 2)]
+    array = json.dumps(["SELECT ?, ?,\n?", "17", None, "a\0b"]).encode()
+    assert here.rows("-", stdin=array + b"\n") == [("17", None, "a\0b")]
+    for stdin, values, text in [
+        (b"\n", [], "standard input is empty"),
+        (b"SELECT 1\0 WHERE 0", [], "NUL"),
+        (b'["SELECT 1\\u0000 WHERE 0"]', [], "NUL"),
+        ("SELECT 1".encode("utf-16"), [], "UTF-16"),
+        (array[:-1], [], "not valid JSON"),
+        (b"[]", [], "does not start with the text of a query"),
+        (b"[1]", [], "does not start with the text of a query"),
+        (b'[""]', [], "exactly one"),
+        (b'["SELECT ?"]', ["1"], "values cannot be arguments"),
+    ]:
+        assert text in here.sql("-", *values, stdin=stdin, code=2).err
 
 
 def test_an_export_follows_a_link_into_a_long_path(here):

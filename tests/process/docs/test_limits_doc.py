@@ -164,6 +164,7 @@ ROWS = {
     "columns for the keys and fields of a table in SQL": "ZN_EXPORT_COLUMNS_MAX",
     "name of a field that gets a column": "ZN_EXPORT_NAME_MAX B",
     "nested value in a column, with its defaults": "ZN_EXPORT_NESTED_MAX B",
+    "a SQL query and its values, on standard input or from a package": "ZN_SQL_INPUT_MAX B",
     "warnings of an export or a SQL query": "ZN_EXPORT_WARNINGS_MAX",
     "digits on each side of the point in a sum": "ZN_SUM_DIGITS_MAX",
     "HTTP connections": "ZN_HTTP_CONNECTIONS_MAX",

@@ -35,9 +35,6 @@ STATUSES = {
     "security": lib.ESECURITY,
 }
 
-# Linux limits each argument of a command to 128 KiB, including the final zero.
-VALUE_BYTES_MAX = (128 << 10) - 1
-
 
 def sql(
     source: Source, query: str, /, *values: object, timeout: float | None = None
@@ -48,8 +45,7 @@ def sql(
 
     source   An open service, or the path of a backup.
     values   One value for each ? in the query. Times, decimals and bytes are converted as they are
-             in the columns. Other users of the machine can see the values in the process list.
-             A value that takes 128 KiB or more as JSON raises ValueError.
+             in the columns.
     timeout  Seconds for the copy and the query. By default there is no limit.
 
     A row maps the name of each column to None, an int, a float, a str or bytes. The copy includes
@@ -58,19 +54,22 @@ def sql(
 
     Raises Error with the name "EINVAL" if the query is wrong, and Unknown after a timeout. It can
     also raise NoLeader, NeverSent or another Error."""
-    lines = run("sql", source, [query, *map(json_of, values)], timeout)
+    request = json.dumps([query, *map(json_of, values)], ensure_ascii=False).encode()
+    lines = run("sql", source, "-", request, timeout)
     return [{name: value_of(cell) for name, cell in line["row"].items()} for line in lines]
 
 
 def export(source: Source, path: Path, /, *, timeout: float | None = None) -> None:
     """Write a service's data to a SQLite file, or as JSON Lines if `path` ends with ".jsonl".
 
-    Only its owner can read the file. An existing file is replaced only by a complete export.
+    Only its owner can read the file. An existing file is replaced only if it is an export in the
+    same format, and only by a complete export.
+
     `source`, `timeout` and the errors are as for sql()."""
-    run("export", source, [os.path.join(os.curdir, path)], timeout)
+    run("export", source, os.path.join(os.curdir, path), b"", timeout)
 
 
-def json_of(value: object) -> str:
+def json_of(value: object) -> Json:
     """The command reads the tags of Node.js."""
     if isinstance(value, enum.Enum):
         value = value.value
@@ -91,13 +90,7 @@ def json_of(value: object) -> str:
         value = str(value)
     elif not isinstance(value, (type(None), int, float, str)):
         raise TypeError(f"{show(value)} cannot be a value in SQL. Convert it to a str or a number")
-    text = json.dumps(value, ensure_ascii=False)
-    if len(text.encode(errors="replace")) > VALUE_BYTES_MAX:
-        raise ValueError(
-            f"a value in SQL may take at most {VALUE_BYTES_MAX} bytes as JSON. For a longer one, "
-            "call export(), and query the file with sqlite3"
-        )
-    return text
+    return value
 
 
 def value_of(cell: Json) -> typing.Any:
@@ -131,30 +124,31 @@ def routes_to(settings: Settings, name: str) -> list[list[str]]:
     return [local, network] if settings.uses_socket else [network]
 
 
-def run(verb: str, source: Source, operands: list[str], timeout: float | None) -> list[Json]:
-    """Returns the objects that the command prints before its verdict."""
+def run(verb: str, source: Source, operand: str, input: bytes, timeout: float | None) -> list[Json]:
+    """Returns the objects that the command prints before its verdict. The user's data belongs in
+    `input`, because other users can see the arguments of a process."""
     if not isinstance(source, Handle):
-        return run_with([f"--backup={os.fspath(source)}"], verb, operands, timeout)
+        return run_with([f"--backup={os.fspath(source)}"], verb, operand, input, timeout)
     *preferred, last = routes_to(source._host.settings, source._hosted.program)
     for options in preferred:
         with contextlib.suppress(NeverSent):
-            return run_with(options, verb, operands, timeout)
-    return run_with(last, verb, operands, timeout)
+            return run_with(options, verb, operand, input, timeout)
+    return run_with(last, verb, operand, input, timeout)
 
 
 def run_with(
-    options: list[str], verb: str, operands: list[str], timeout: float | None
+    options: list[str], verb: str, operand: str, input: bytes, timeout: float | None
 ) -> list[Json]:
-    command = [find_command(), verb, "--json", "--quiet", *options, "--", *operands]
+    command = [find_command(), verb, "--json", "--quiet", *options, "--", operand]
     with subprocess.Popen(
         command,
-        stdin=subprocess.DEVNULL,
+        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         env=environment(),
     ) as process:
         try:
-            output, errors = process.communicate(timeout=timeout)
+            output, errors = process.communicate(input, timeout)
         except subprocess.TimeoutExpired:
             raise failure(lib.EUNKNOWN, f"{verb}() has not finished within {timeout} s") from None
         finally:
