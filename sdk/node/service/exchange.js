@@ -111,13 +111,16 @@ function lineOf(item) {
 
 /* ---- import ---- */
 
-export function parseLine(text) {
-    let line;
+export function parseJson(text) {
     try {
-        line = JSON.parse(text);
+        return JSON.parse(text);
     } catch (error) {
         throw new Mismatch(`is not valid JSON: ${error.message}`).at("it");
     }
+}
+
+export function parseLine(text) {
+    const line = parseJson(text);
     const rounded = findRoundedInteger(text);
     if (!rounded) return line;
     const remedy = 'Write it as a string, or as {"$bigint": "DIGITS"}';
@@ -139,11 +142,14 @@ export function joinParts(store, text) {
 }
 
 /* Returns its type. Throws Mismatch. */
-function checkLine(line) {
+export function checkLine(line) {
     const type = line?.type;
     if (typeof type !== "string" || !own(MEMBERS, type)) {
         const types = Object.keys(MEMBERS).join(", ");
-        throw new Mismatch(`must be an object whose "type" is one of ${types}`).at("a line");
+        const found = type === undefined ? "" : `, and not ${show(type)}`;
+        throw new Mismatch(`must be an object whose "type" is one of ${types}${found}`).at(
+            "a line",
+        );
     }
     const [required, optional = {}] = MEMBERS[type];
     const subject = `a line of the type ${type}`;

@@ -23,6 +23,8 @@ import { invalidRows, invalidWork, storedFieldNames, storedTableNames } from "./
 import { isPlainObject, tryValidate } from "./values.js";
 
 const PROBLEMS_MAX = 10;
+/* A file that starts like this is meant as an export, and not as a backup. */
+const START_OF_TEXT = /^((\xef\xbb\xbf)?\s*[{[]|\xff\xfe|\xfe\xff)/;
 
 function checkDefinition(definition, caller) {
     if (!(definition instanceof Definition))
@@ -77,14 +79,14 @@ function summarize(problems) {
 /* ---- rehearse() ---- */
 
 function isExport(path) {
-    const start = Buffer.alloc(1);
+    const start = Buffer.alloc(4096);
     const fd = fs.openSync(path, "r");
     try {
         fs.readSync(fd, start);
     } finally {
         fs.closeSync(fd);
     }
-    return start.toString() === "{";
+    return START_OF_TEXT.test(start.toString("latin1"));
 }
 
 async function copyDirectory(dataDir, program) {

@@ -96,7 +96,9 @@ def test_the_exports_of_both_languages_agree(mesh, language):
 @pytest.mark.limit(120)
 def test_an_import_restores_what_was_exported(mesh):
     fill(mesh)
-    tool(mesh, "export", "./app.mjs:App", "all.jsonl")
+    (mesh.dir / "all.jsonl").write_text("mine")
+    assert "was not replaced" in tool(mesh, "export", "./app.mjs:App", "all.jsonl", code=2).err
+    tool(mesh, "export", "./app.mjs:App", "--force", "all.jsonl")
     exported = (mesh.dir / "all.jsonl").read_text()
     assert (mesh.dir / "all.jsonl").stat().st_mode & 0o777 == 0o600
     assert "already has data" in tool(mesh, "import", "app.mjs:App", "all.jsonl", code=1).err

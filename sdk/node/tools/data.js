@@ -32,13 +32,14 @@ function reworded(error, text) {
 /* ---- export ---- */
 
 /* Finds the service, and leaves the rest to `zmqnet export`. */
-export async function exportData(target, { backup, file }) {
+export async function exportData(target, { backup, file, force }) {
     if (backup === undefined) await target.query({ schema: null }); // explains a failure better
     const place =
         backup === undefined
             ? routesTo(target.route, target.name).at(-1)
             : [`--backup=${backup}`, `--log-name=${target.name}`];
-    const child = await startCommand(["export", "--jsonl", ...place, "--", file], "inherit");
+    const words = ["export", "--jsonl", ...place, ...(force ? ["--force"] : []), "--", file];
+    const child = await startCommand(words, "inherit");
     for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));
     const [code] = await once(child, "exit");
     process.exit(code ?? 1);
@@ -76,11 +77,9 @@ async function loadFile(path, definition) {
     let world;
     try {
         const input = path === "-" ? process.stdin : fs.createReadStream(path);
-        for await (const line of progress(linesOf(input), "checked {} lines")) loader.add(line);
+        const lines = path === "/dev/null" ? [] : linesOf(input);
+        for await (const line of progress(lines, "checked {} lines")) loader.add(line);
         world = loader.end();
-        // The producer of an empty input has probably failed.
-        if (!input.readableDidRead && path !== "/dev/null")
-            throw new MeshError("the input is empty");
         new Sandbox(definition, world);
     } catch (error) {
         throw reworded(error, `${path}: ${error.message}. Nothing was imported`);

@@ -187,7 +187,9 @@ def test_tools_run_no_work_even_if_the_module_opens_the_service():
         assert mesh.tool("export", "both:Club", "--program", "Club", "-").out == exported
         assert mesh.tool("export", "Other", "--backup", "backup", "-").code == 2
 
-        assert mesh.tool("export", "Club", "file").code == 0
+        (mesh.dir / "file").write_text(ADA)
+        assert mesh.tool("export", "Club", "file").code == 2
+        assert mesh.tool("export", "Club", "--force", "file").code == 0
         flip(mesh.dir / "backup", 5000)
         assert mesh.tool("export", "Club", "--backup", "backup", "file").code == 1
         assert (mesh.dir / "file").read_text() == exported and not (mesh.dir / "has-run").exists()

@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import tempfile
 import time
 import typing
@@ -20,6 +21,9 @@ from .opening import program_of
 from .store import Store
 from .testing import Sandbox
 from .values import Json, Mismatch
+
+# A file that starts like this is meant as an export, and not as a backup.
+START_OF_TEXT = re.compile(rb"(\xef\xbb\xbf)?\s*[{\[]|\xff\xfe|\xfe\xff")
 
 
 class Backup[S]:
@@ -141,8 +145,8 @@ def read_source(source: Path, name: str) -> lib.World:
     if os.path.isdir(source):
         return read_directory(pathlib.Path(source), name)
     with contextlib.suppress(FileNotFoundError), open(source, "rb") as file:
-        if file.peek(4).removeprefix(b"\xef\xbb\xbf").startswith(b"{"):
-            header, lines = exchange.split_header(file)
+        if START_OF_TEXT.match(file.peek()):
+            header, lines = exchange.split_header(exchange.read_lines(file))
             if not header:
                 raise Error(f"{source} is not an export, because its first line is not the schema")
             return read_export(header, lines)

@@ -5,6 +5,7 @@ An import takes many transactions, so the stored schema marks it as unfinished u
 Meanwhile the service runs no calls and no work. The leader checks each line and computes the index
 entries itself, so a client never writes raw records."""
 
+import codecs
 import contextlib
 import itertools
 import re
@@ -55,6 +56,20 @@ CLASS_NAMES = {
     int: "an integer",
     bool: "true or false",
     str: "a string",
+}
+
+# The usual reasons why a line is not a JSON object, for its error. The first match counts.
+UTF_16 = re.compile(rb"\xff\xfe|\xfe\xff|[^\0]\0|\0[^\0]")
+MISTAKES = {
+    r"^\[": "must be an object, but it starts a JSON array. Write one object on each line, "
+    "without the brackets and the commas between them",
+    r"^(#|//|/\*)": "is a comment, which JSON does not allow. Remove it",
+    r"^```": "is a code fence of Markdown. Remove it",
+    r"\}\r\s*\{": "has several objects, because a CR alone does not end a line. "
+    "Convert the line ends to LF",
+    r",\s*[]}]+$|\},$": "has a trailing comma, which JSON does not allow. Remove it",
+    r"[{\[,]$": "has only a part of an object, as in pretty-printed JSON. "
+    "Write each object on one line",
 }
 
 
@@ -121,6 +136,41 @@ def parse_line(text: bytes) -> Json:
         raise Mismatch(f"is not valid JSON: {why}", "it") from None
 
 
+def read_lines(file: typing.Iterable[bytes]) -> typing.Iterator[bytes]:
+    """Checks the syntax of each line of a file, so that an error names the first mistake, and not
+    one of its consequences. Raises Error."""
+    is_empty = True
+    for number, line in enumerate(file, 1):
+        line = line.removeprefix(codecs.BOM_UTF8)
+        try:
+            if line.strip():
+                is_empty = False
+                json = parse_line(line)
+                if type(json) is not dict or json.get("type") == "schema":
+                    check_line(json)
+        except Mismatch as mismatch:
+            raise Error(f"line {number}{explain(line, mismatch)}") from None
+        yield line
+    if is_empty:  # its producer has probably failed
+        raise Error("the input is empty")
+
+
+def explain(line: bytes, mismatch: Mismatch) -> str:
+    """The text that follows the number of an invalid line."""
+    if UTF_16.match(line):
+        return " is in UTF-16. Convert the file to UTF-8"
+    is_cut = not line.endswith(b"\n") and line.startswith(b"{") and b"\r" not in line
+    ending = ". The file ends in this line, so it may be incomplete" if is_cut else ""
+    try:
+        text = line.decode().strip()
+    except UnicodeDecodeError:
+        return " is not valid UTF-8" + (ending or ". Convert the file to UTF-8, or unpack it")
+    for pattern, mistake in MISTAKES.items():
+        if re.search(pattern, text) and not is_cut:
+            return f" {mistake}"
+    return f": {mismatch}{ending}"
+
+
 def peek(line: bytes) -> Json:
     """An invalid line gives an empty object here, and an error when it is loaded."""
     with contextlib.suppress(Mismatch):
@@ -131,7 +181,7 @@ def peek(line: bytes) -> Json:
 
 def batches(lines: typing.Iterator[bytes], is_export: bool) -> typing.Iterator[tuple[int, str]]:
     """The number of the first line of each batch, and its text."""
-    first, text, has_ended = 1 + is_export, "", False
+    first, number, text, has_ended = 1 + is_export, 1, "", False
     for number, line in enumerate(lines, first):
         if has_ended and line.strip():
             raise Error(f"line {number} follows the line of the type end")
@@ -140,24 +190,19 @@ def batches(lines: typing.Iterator[bytes], is_export: bool) -> typing.Iterator[t
         if text and len(text) + len(line) >= BATCH_CHARACTERS:
             yield first, text
             first, text = number, ""
-        try:
-            text += line.decode().rstrip("\n") + "\n"
-        except UnicodeDecodeError:
-            raise Error(f"line {number} is not valid UTF-8") from None
+        text += line.decode().rstrip("\n") + "\n"
     if is_export and not has_ended:
-        raise Error('the file is incomplete, because it does not end with {"type":"end"}')
+        raise Error(f'the file is incomplete, because {{"type":"end"}} must follow line {number}')
     yield first, text
 
 
 def split_header(lines: typing.Iterator[bytes]) -> tuple[Json, typing.Iterator[bytes]]:
     """The line of the type schema, or None if the file is not an export, and the other lines."""
-    first = next(lines, b"").removeprefix(b"\xef\xbb\xbf")  # a byte order mark
-    header = peek(first)
-    return (
-        (header, lines)
-        if header.get("type") == "schema"
-        else (None, itertools.chain([first], lines))
-    )
+    blank_n, first = next(((n, line) for n, line in enumerate(lines) if line.strip()), (0, b""))
+    header, blanks = peek(first), itertools.repeat(b"", blank_n)  # they keep the line numbers
+    if header.get("type") == "schema":
+        return header, itertools.chain(blanks, lines)
+    return None, itertools.chain(blanks, [first], lines)
 
 
 def join_parts(store: Store, text: str) -> bytes:
@@ -178,7 +223,9 @@ def check_line(line: Json) -> str:
     """Returns its type. Raises Mismatch."""
     kind = line.get("type") if type(line) is dict else None
     if type(kind) is not str or kind not in MEMBERS:
-        raise Mismatch(f'must be an object whose "type" is one of {", ".join(MEMBERS)}', "a line")
+        found = "" if kind is None else f", and not {show(kind)}"
+        types = ", ".join(MEMBERS)
+        raise Mismatch(f'must be an object whose "type" is one of {types}{found}', "a line")
     required, optional = MEMBERS[kind]
     for name in required.keys() - line.keys():
         raise Mismatch(f'needs the member "{name}"', f"a line of the type {kind}")

@@ -50,6 +50,8 @@ def export(arguments: argparse.Namespace) -> None:
     else:
         target.query({"schema": None})  # explains better why a service does not answer
         options = reports.routes_to(target.route, target.name)[-1]
+    if arguments.force:
+        options.append("--force")
     command = [reports.find_command(), "export", "--jsonl", *options, "--", arguments.file]
     os.execve(command[0], command, reports.environment())
 
@@ -83,9 +85,8 @@ def load_file(path: str, cls: type) -> Store:
     definition = Definition(cls)
     try:
         with open(sys.stdin.fileno() if path == "-" else path, "rb") as file:
-            if not file.peek(1) and path != os.devnull:  # its producer has probably failed
-                raise Error("the input is empty")
-            header, lines = exchange.split_header(progress(file, "checked {} lines"))
+            lines = iter(()) if path == os.devnull else exchange.read_lines(file)
+            header, lines = exchange.split_header(progress(lines, "checked {} lines"))
             if header and header.get("version") in range(1, definition.version):
                 deploy_on(world := read_export(header, lines), cls)
             else:
