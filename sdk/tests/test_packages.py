@@ -880,7 +880,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
         assert mesh.zmqnet("status").code == 3
         assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 0
 
-        (mesh.dir / "copy").write_text("the last backup")
+        (mesh.dir / "copy").write_text("zmqnetSN, a truncated backup")
         for args in (
             ["copy"],
             ["--force", "copy"],
@@ -890,7 +890,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
         ):
             done = mesh.zmqnet("backup", *args)
             assert (done.code, done.out) == (1, "") and "backup -n NAME" in done.err, done
-        assert (mesh.dir / "copy").read_text() == "the last backup"
+        assert (mesh.dir / "copy").read_text() == "zmqnetSN, a truncated backup"
         done = mesh.zmqnet("backup", "-n", "bravo", "copy")
         assert done.code == 0 and "only if you trust bravo" in done.err, done
 
