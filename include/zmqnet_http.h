@@ -35,10 +35,10 @@ typedef struct zmqnet_http zmqnet_http;
  * log         the log that `POST /send?ordered=1` appends to. If NULL, such requests are refused.
  *             Health checks and metrics always cover all logs of the node.
  * address     "ADDRESS:PORT", where ADDRESS is numeric or "localhost".
- * token_file  a file that contains the token that requests must present. The token must be at least
- *             16 characters long, and other users must not be able to read the file. If NULL,
- *             anyone who can reach the address may make requests, but in a mesh with keys the
- *             server then answers only health checks.
+ * token_file  a file that contains the token for reading, which admits a request to every route
+ *             except /send. The token has 16 to 256 characters, and other users must not be able to
+ *             read the file. May be NULL. A server without any token answers only health checks,
+ *             unless the mesh has no keys and the request comes from this machine.
  * diag        on failure, receives the problem and its remedy. May be NULL.
  * Returns 0, ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESYSTEM, ZMQNET_ENOMEM, or:
  * ZMQNET_EINVAL     the address or the token is invalid, or the node is a client
@@ -49,6 +49,18 @@ typedef struct zmqnet_http zmqnet_http;
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,
                                                const char *token_file, struct zmqnet_diag *diag);
+
+/* Set the token for writing, which admits a request to every route, including `POST /send`. Call
+ * this function before the node starts. Requests from this machine then need a token too.
+ * token_file  a file as for zmqnet_http_open(), but with another token. If NULL, the function does
+ *             nothing.
+ * diag        on failure, receives the problem and its remedy. May be NULL.
+ * Returns 0, or:
+ * ZMQNET_EINVAL     the file cannot be read, or the token is invalid or is the token for reading
+ * ZMQNET_ESECURITY  other users can read the token file
+ * Any thread. Blocks only to read the token file. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_http_admit_writers(zmqnet_http *http, const char *token_file,
+                                                        struct zmqnet_diag *diag);
 
 /* Set whether /readyz may report the replica as ready. The initial value is true. Pass false while
  * the program is still preparing to serve, or while it is shutting down.

@@ -85,6 +85,7 @@ const RULES = {
     ],
     http: TEXT,
     httpToken: TEXT,
+    httpWriteToken: TEXT,
     logs: [Array.isArray, "an array, with the options of each log"],
 
     state: [

@@ -1078,8 +1078,10 @@ export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
     logs?: LogOptions[];
     /** "ADDRESS:PORT" for the page, health checks and metrics (docs/reference/http.md). */
     http?: string;
-    /** The file with the token that HTTP requests need. */
+    /** The file with the token that may read the status and the metrics over HTTP. */
     httpToken?: string;
+    /** The file with the token that may also use `POST /send`. */
+    httpWriteToken?: string;
 }
 
 /** A replica of a mesh. It starts when it is constructed, and keeps the process running until

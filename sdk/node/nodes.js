@@ -38,6 +38,7 @@ const REPLICA_OPTIONS = [
     "channels",
     "http",
     "httpToken",
+    "httpWriteToken",
     "logs",
     "stopSnapshotTimeout",
 ];
@@ -469,13 +470,14 @@ export class Replica extends MeshNode {
         };
     }
 
-    #start({ channels = [], http, httpToken }) {
+    #start({ channels = [], http, httpToken, httpWriteToken }) {
         const { native } = this.#handle;
         this.name = this.#handle.name;
         for (const channel of channels) addon.openChannel(native, channel);
         for (const log of this.#logs) log.open(native);
         const appendedTo = this.#logs.find(({ name }) => name === this.#logName);
-        if (http !== undefined) addon.openHttp(native, appendedTo?.number, http, httpToken);
+        if (http !== undefined)
+            addon.openHttp(native, appendedTo?.number, http, httpToken, httpWriteToken);
         addon.start(native);
         for (const log of this.#logs) log.markUsed();
     }

@@ -5,6 +5,7 @@
 
 #include <netinet/in.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #define ZN_ADDRESS_TEXT_MAX 80 /* buffer size for the longest form, "[v6%scope]:65535" */
@@ -21,6 +22,31 @@ union zn_address {
 static inline bool zn_address_is_local(const union zn_address *a)
 {
     return a->any.sa_family == AF_UNIX;
+}
+
+/* Returns the host of a TCP address in the form of IPv6, in which an IPv4 address is mapped. */
+static inline struct in6_addr zn_address_host(const union zn_address *a)
+{
+    struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
+    if (a->any.sa_family == AF_INET6)
+        return a->v6.sin6_addr;
+    memcpy(&mapped.s6_addr[12], &a->v4.sin_addr, sizeof a->v4.sin_addr);
+    return mapped;
+}
+
+/* Returns whether two TCP addresses differ only in their ports. */
+static inline bool zn_address_same_host(const union zn_address *a, const union zn_address *b)
+{
+    const struct in6_addr first = zn_address_host(a), second = zn_address_host(b);
+    return memcmp(&first, &second, sizeof first) == 0 &&
+           (!IN6_IS_ADDR_LINKLOCAL(&first) || a->v6.sin6_scope_id == b->v6.sin6_scope_id);
+}
+
+static inline bool zn_address_is_loopback(const union zn_address *a)
+{
+    const struct in6_addr host = zn_address_host(a);
+    return IN6_IS_ADDR_LOOPBACK(&host) ||
+           (IN6_IS_ADDR_V4MAPPED(&host) && host.s6_addr[12] == IN_LOOPBACKNET);
 }
 
 socklen_t zn_address_bytes(const union zn_address *a);

@@ -124,6 +124,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         .listen = node->listen,
         .http = options->http,
         .http_token = options->http_token,
+        .http_write_token = options->http_write_token,
         .join = options->join,
         .advertise = options->advertise,
         .set_aside = options->set_aside,
@@ -147,6 +148,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
     service->shown.dir = settings->dir;
     service->shown.http = or_null(settings->http);
     service->shown.http_token = or_null(settings->http_token);
+    service->shown.http_write_token = or_null(settings->http_write_token);
     return zn_service_check_directory(settings->dir, &service->names, diag);
 }
 

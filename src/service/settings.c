@@ -139,6 +139,8 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     read_text(&environment, settings->listen, options->listen, "ZMQNET_LISTEN");
     read_text(&environment, settings->http, options->http, "ZMQNET_HTTP");
     read_path(&environment, settings->http_token, options->http_token, "ZMQNET_HTTP_TOKEN");
+    read_path(&environment, settings->http_write_token, options->http_write_token,
+              "ZMQNET_HTTP_WRITE_TOKEN");
     read_text(&environment, settings->advertise, options->advertise, "ZMQNET_ADVERTISE");
     settings->set_aside =
         zn_environment_flag(&environment, "ZMQNET_SET_ASIDE", false) || options->set_aside;

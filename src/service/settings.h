@@ -29,7 +29,8 @@
 /* What the program has passed to open(). NULL and "" select the default, except that a
  * `join` of "" is a token that is missing. */
 struct zn_service_options {
-    const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *join, *advertise;
+    const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *http_write_token,
+        *join, *advertise;
     bool set_aside;
     bool is_client; /* the process does not want to run the replica */
     const struct zn_service_names *services;
@@ -39,7 +40,7 @@ struct zn_service_options {
  * because the replica may start long after the program has changed its working directory. */
 struct zn_service_settings {
     char peers[PATH_MAX], name[PATH_MAX], dir[PATH_MAX], key[PATH_MAX];
-    char listen[PATH_MAX], http[PATH_MAX], http_token[PATH_MAX];
+    char listen[PATH_MAX], http[PATH_MAX], http_token[PATH_MAX], http_write_token[PATH_MAX];
     /* There is no peers file. The replica is opened with zmqnet_cluster_open(), and its clients
      * with zmqnet_cluster_connect(). `name` may then be "", `key` is "", and `peers` is the
      * directory, which is used only in messages. */

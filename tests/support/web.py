@@ -26,6 +26,7 @@ class Web:
 
     def __init__(self, mesh):
         self._mesh = mesh
+        self.host = "localhost"
         self.port = dict(zip(mesh.names, ports.take(len(mesh.names))))
 
     def start(self, *names, args=()):
@@ -35,7 +36,7 @@ class Web:
     def open(self, name, method, path, body=None, headers=None):
         """The response while it may still grow."""
         connection = http.client.HTTPConnection(
-            "localhost", self.port[name], timeout=20 * env.DEADLINE_SCALE
+            self.host, self.port[name], timeout=20 * env.DEADLINE_SCALE
         )
         connection.request(method, path, body, headers or {})
         return connection.getresponse()

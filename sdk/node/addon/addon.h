@@ -22,7 +22,7 @@
     X(peers, peers)                /* handle, logName */                                           \
     X(update_peers, updatePeers)   /* handle, peers, key, force */                                 \
     X(answer, answer)              /* handle, token, code, reply */                                \
-    X(open_http, openHttp)         /* handle, log, address, tokenFile */                           \
+    X(open_http, openHttp)         /* handle, log, address, tokenFile, writeTokenFile */           \
     X(http_ready, httpReady)       /* handle, ready */                                             \
     X(http_number, httpNumber)     /* handle, name, help, value */                                 \
     X(http_metrics, httpMetrics)   /* handle, a Buffer that ends with NUL */                       \

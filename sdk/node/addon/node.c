@@ -364,8 +364,11 @@ napi_value addon_open_http(napi_env env, napi_callback_info info)
     zmqnet_raft *raft = handle_find_log(handle, arguments.at[1]);
     const char *address = JS_TO_TEXT(env, arguments.at[2]);
     const char *token_file = JS_TO_TEXT(env, arguments.at[3]);
+    const char *write_token_file = JS_TO_TEXT(env, arguments.at[4]);
     struct zmqnet_diag diag = {0};
     int rc = zmqnet_http_open(&handle->http, handle->node, raft, address, token_file, &diag);
+    if (rc == 0)
+        rc = zmqnet_http_admit_writers(handle->http, write_token_file, &diag);
     return js_check(env, rc, diag.text);
 }
 

@@ -61,6 +61,7 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
         .listen = JS_TO_TEXT(env, js_get(env, options, "listen")),
         .http = JS_TO_TEXT(env, js_get(env, options, "http")),
         .http_token = JS_TO_TEXT(env, js_get(env, options, "httpToken")),
+        .http_write_token = JS_TO_TEXT(env, js_get(env, options, "httpWriteToken")),
         .join = JS_TO_TEXT(env, js_get(env, options, "join")),
         .advertise = JS_TO_TEXT(env, js_get(env, options, "advertise")),
         .set_aside = js_to_bool(env, js_get(env, options, "setAside")),
@@ -82,6 +83,7 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
     js_set(env, settings, "listen", text_or_undefined(env, found.listen));
     js_set(env, settings, "http", text_or_undefined(env, found.http));
     js_set(env, settings, "httpToken", text_or_undefined(env, found.http_token));
+    js_set(env, settings, "httpWriteToken", text_or_undefined(env, found.http_write_token));
     js_set(env, settings, "isManaged", js_bool(env, found.is_managed));
     js_set(env, settings, "join", text_or_undefined(env, found.join));
     js_set(env, settings, "advertise", text_or_undefined(env, found.advertise));

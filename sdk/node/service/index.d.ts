@@ -672,8 +672,12 @@ export interface OpenOptions extends JoinOptions {
     /** The "ADDRESS:PORT" for the status page, health checks and metrics. The default is
      * `$ZMQNET_HTTP`. */
     http?: string;
-    /** The file that contains the token for HTTP requests. The default is `$ZMQNET_HTTP_TOKEN`. */
+    /** The file with the token that may read the status and the metrics over HTTP. The default is
+     * `$ZMQNET_HTTP_TOKEN`. */
     httpToken?: string;
+    /** The file with the token that may also use `POST /send`. The default is
+     * `$ZMQNET_HTTP_WRITE_TOKEN`. */
+    httpWriteToken?: string;
     /** Only join an existing log, and never bootstrap one. The default is `$ZMQNET_REPLACE`. */
     replace?: boolean;
     /** A file written by `zmqnet backup`, from which a new log is bootstrapped. The default is

@@ -36,6 +36,7 @@ const OPTIONS = [
     "setAside",
     "http",
     "httpToken",
+    "httpWriteToken",
     "replace",
     "restore",
     "restoreAsCopy",
@@ -117,7 +118,7 @@ export function hostedOf(definitions, given = {}) {
 export function settingsOf(hosted, given) {
     const options = ownOptions(given);
     const isClient = options.replica === false;
-    const { listen, http, httpToken, ...place } = addon.findSettings(
+    const { listen, http, httpToken, httpWriteToken, ...place } = addon.findSettings(
         hosted.map(({ program }) => program),
         ownOptions({ ...options, isClient }),
         variables(),
@@ -130,7 +131,7 @@ export function settingsOf(hosted, given) {
         isCandidate: (place.isManaged || place.name !== undefined) && !isClient,
         waits: options.wait !== false,
         readyTimeout,
-        ofReplica: { listen, http, httpToken, logLevel, stopSnapshotTimeout },
+        ofReplica: { listen, http, httpToken, httpWriteToken, logLevel, stopSnapshotTimeout },
     };
 }
 

@@ -86,6 +86,7 @@ CALLS = {
     "raft_timings_get": "timings",
     "raft_transfer_leadership": "transferLeadership",
     "http_open": "http",
+    "http_admit_writers": "httpWriteToken",
     "http_close": "close",
     "http_ready": "setReady",
     "http_number": "number",

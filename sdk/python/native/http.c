@@ -12,14 +12,16 @@ static PyObject *server_open(struct server *server, PyObject *args)
     struct py_node *owner;
     zmqnet_raft *raft;
     zmqnet_http *http = NULL;
-    const char *address, *token_file;
+    const char *address, *token_file, *write_token_file;
     int status;
-    if (!PyArg_ParseTuple(args, "O&O&sO&", py_to_node, &owner, py_to_raft, &raft, &address,
-                          py_to_name, &token_file))
+    if (!PyArg_ParseTuple(args, "O&O&sO&O&", py_to_node, &owner, py_to_raft, &raft, &address,
+                          py_to_name, &token_file, py_to_name, &write_token_file))
         return NULL;
     zmqnet_node *node = owner->node;
     PY_BLOCKING(status = zmqnet_http_open(&http, node, raft, address, token_file, &diag));
     server->http = http;
+    if (status == 0)
+        PY_BLOCKING(status = zmqnet_http_admit_writers(http, write_token_file, &diag));
     return py_outcome(status, &diag);
 }
 

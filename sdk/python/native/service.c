@@ -48,19 +48,20 @@ static int to_names(PyObject *list, void *to)
 
 static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"services",  "is_client", "peers", "name",       "data_dir",
-                            "key_file",  "listen",    "http",  "http_token", "join",
-                            "advertise", "set_aside", NULL};
+    static char *names[] = {"services", "is_client", "peers",     "name",       "data_dir",
+                            "key_file", "listen",    "http",      "http_token", "http_write_token",
+                            "join",     "advertise", "set_aside", NULL};
     struct zn_service_names services;
     struct zn_service_options given = {.services = &services};
     struct zn_service_settings found;
     struct zmqnet_diag diag;
     int is_client, set_aside;
     if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&pO&O&O&O&O&O&O&zzp", names, to_names, &services, &is_client,
+            args, keywords, "O&pO&O&O&O&O&O&O&O&zzp", names, to_names, &services, &is_client,
             py_to_name, &given.peers, py_to_name, &given.name, py_to_name, &given.data_dir,
             py_to_name, &given.key, py_to_name, &given.listen, py_to_name, &given.http, py_to_name,
-            &given.http_token, &given.join, &given.advertise, &set_aside))
+            &given.http_token, py_to_name, &given.http_write_token, &given.join, &given.advertise,
+            &set_aside))
         return NULL;
     given.is_client = is_client;
     given.set_aside = set_aside;
@@ -75,6 +76,7 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     py_put(&settings, "listen", path_or_none(found.listen));
     py_put(&settings, "http", path_or_none(found.http));
     py_put(&settings, "http_token", path_or_none(found.http_token));
+    py_put(&settings, "http_write_token", path_or_none(found.http_write_token));
     py_put(&settings, "is_managed", PyBool_FromLong(found.is_managed));
     py_put(&settings, "join", path_or_none(found.join));
     py_put(&settings, "advertise", path_or_none(found.advertise));

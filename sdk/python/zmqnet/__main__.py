@@ -162,7 +162,12 @@ def add_replica_options(p: Parser) -> None:
         help="serve the status page, health checks and metrics at this address",
     )
     p.add_argument(
-        "--http-token", metavar="FILE", help="the file that contains the token for HTTP requests"
+        "--http-token",
+        metavar="FILE",
+        help="the token in this file may read the status and the metrics",
+    )
+    p.add_argument(
+        "--http-write-token", metavar="FILE", help="the token in this file may also use /send"
     )
     p.add_argument(
         "--replace",

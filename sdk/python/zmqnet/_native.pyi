@@ -340,7 +340,7 @@ class Raft:
 
 @final
 class Http:
-    def open(self, node: Node, log: Raft | None, address: str, token_file: Name, /) -> Outcome: ...
+    def open(self, node: Node, log: Raft | None, address: str, token_file: Name, write_token_file: Name, /) -> Outcome: ...
     def close(self) -> None: ...
     def set_ready(self, is_ready: bool, /) -> None: ...
     def set_number(self, name: str, help: bytes, value: float, /) -> int: ...
@@ -406,6 +406,7 @@ def find_settings(
     listen: str | None,
     http: str | None,
     http_token: bytes | None,
+    http_write_token: bytes | None,
     join: str | None,
     advertise: str | None,
     set_aside: bool,

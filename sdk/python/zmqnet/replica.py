@@ -105,7 +105,8 @@ class Replica(Node):
                            MiB).
     http                   Where to serve the status page, health checks and metrics, such as
                            "localhost:8080".
-    http_token             The file that contains the token for HTTP requests.
+    http_token             The file with the token that may read the status and the metrics.
+    http_write_token       The file with the token that may also use POST /send.
     on_event               Called with each PeerEvent, in a dedicated thread.
     on_log_event           Called with each LogEvent, in a dedicated thread. These events also go to
                            the logger "zmqnet".
@@ -150,6 +151,7 @@ class Replica(Node):
         message_max: int | None = None,
         http: str | None = None,
         http_token: Path | None = None,
+        http_write_token: Path | None = None,
         on_event: typing.Callable[[PeerEvent], object] | None = None,
         on_log_event: typing.Callable[[LogEvent], object] | None = None,
         on_reload: typing.Callable[[], Peers] | None = None,
@@ -231,6 +233,7 @@ class Replica(Node):
         self._listen = listen
         self._http = http
         self._http_token = http_token
+        self._http_write_token = http_write_token
         self._on_event = on_event
         self._on_log_event = on_log_event
         self._on_reload = on_reload
@@ -331,8 +334,9 @@ class Replica(Node):
         inbox.open_channels()
         if self._http:
             raft = next(iter(handle.rafts.values()), None)
-            token = os.fsencode(self._http_token) if self._http_token else None
-            check(*handle.http.open(handle.node, raft, self._http, token))
+            files = self._http_token, self._http_write_token
+            tokens = [os.fsencode(file) if file else None for file in files]
+            check(*handle.http.open(handle.node, raft, self._http, *tokens))
 
         for log in self._logs:
             log._mark_used()

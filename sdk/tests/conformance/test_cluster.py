@@ -11,6 +11,7 @@ import pytest
 
 from support import ports
 from support.wait import wait_until
+from support.web import Web
 
 from .harness import CallError, Driver, op
 
@@ -141,6 +142,22 @@ def test_an_invitation_may_name_a_role(machines):
 def test_a_machine_that_does_not_listen_cannot_invite(machines):
     alone = machines.driver().start(SHOP).ready()
     assert "listen" in fails("ESTATE", alone.cluster, "invite").text
+
+
+def test_only_the_token_for_writing_calls_a_service_over_http(mesh, machines):
+    tokens = {"http_token": "a-token-that-only-reads", "http_write_token": "a-token-that-writes"}
+    for option, token in tokens.items():
+        (mesh.dir / option).touch(0o600)
+        (mesh.dir / option).write_text(token)
+    web = Web(mesh)
+    web.port = {"alpha": ports.take(1)[0]}
+    files = {option: option for option in tokens}
+    machines.open("alpha", http=f"127.0.0.1:{web.port['alpha']}", **files)
+    reader, writer = (
+        web.post("alpha", "/send?ordered=1", "no call", Authorization=f"Bearer {token}")
+        for token in tokens.values()
+    )
+    assert (reader.code, writer.code) == (403, 422), (reader, writer)
 
 
 def test_any_worker_can_join_and_all_handles_keep_working(mesh, machines):

@@ -17,6 +17,11 @@ int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node, zmqnet_raft *log, co
         "libmicrohttpd 0.9.75 or later with its headers, run `make clean`, and build again");
 }
 
+int zmqnet_http_admit_writers(zmqnet_http *http, const char *token_file, struct zmqnet_diag *diag)
+{
+    return ZMQNET_EINVAL;
+}
+
 void zmqnet_http_ready(zmqnet_http *http, bool ready) {}
 
 int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help, double value)

@@ -105,7 +105,8 @@ struct zn_options {
     enum zn_verb verb;
     char **args; /* the words after the verb */
     int args_n;
-    const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
+    const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *http_write_token,
+        *entries;
     const char *log_name; /* --log-name, or NULL to use the replica's only log */
     const char *shard_key;
     /* `data` is the data directory, and `restore` is a backup to bootstrap the log from. */

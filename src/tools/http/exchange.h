@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "os/fork.h"
 #include "tools/http/events.h"
+#include "tools/http/guard.h"
 #include "tools/http/limits.h"
 #include "tools/http/slots.h"
 #include "tools/text/text.h"
@@ -17,11 +18,8 @@
 
 /* Shared by server.c, which receives requests, and the handlers in routes.c and send.c. */
 
-#define ZN_HTTP_TOKEN_MAX 256
-
 struct zmqnet_http {
-    char token[ZN_HTTP_TOKEN_MAX + 1]; /* "": requests need no token */
-    char name[ZN_NAME_MAX + 1];        /* the name of the replica */
+    char name[ZN_NAME_MAX + 1]; /* the name of the replica */
     /* The host names of this server. `host` is the name in the peers file. */
     char machine[ZN_HOST_MAX + 1], host[ZN_HOST_MAX + 1];
     /* Used to format numbers, because the program's locale may have a different decimal point. */
@@ -48,6 +46,7 @@ struct zmqnet_http {
     uint64_t health_until_us;
 
     pthread_mutex_t lock; /* guards the fields below */
+    struct zn_http_tokens tokens;
     struct zn_http_slots slots;
     size_t body_bytes; /* the total size of the bodies of all open requests */
     size_t body_bytes_max;
@@ -74,9 +73,10 @@ struct zn_http_exchange {
 };
 
 struct zn_http_route {
-    const char *path, *method;
-    bool is_public;    /* a health check: exempt from the token and from origin checks */
-    bool needs_status; /* the handler reads x->status */
+    const char *path;
+    const char *method; /* a route of any method but GET needs the right to write */
+    bool is_public;     /* a health check: exempt from the token and from origin checks */
+    bool needs_status;  /* the handler reads x->status */
     enum MHD_Result (*handler)(struct zn_http_exchange *x);
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Protection against cross-site request forgery (CSRF) and DNS rebinding. Pure.
+ * Decides what a request may do: by its token, and by its origin, which protects against cross-site
+ * request forgery (CSRF) and DNS rebinding. Pure.
  *
  * Any web page can make its visitor's browser send requests to this server. Origin and
  * Sec-Fetch-Site reveal such requests. After DNS rebinding the browser considers them same-origin,
@@ -61,7 +62,29 @@ const char *zn_http_check_origin(const char *host, const char *origin, const cha
     return NULL;
 }
 
-bool zn_http_is_token(const char *given, size_t n, const char *token)
+const char *zn_http_token_in(const char *text, size_t *n)
+{
+    static const char white_space[] = " \t\r\n";
+    if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
+        text += 3;
+    text += strspn(text, white_space);
+    *n = strcspn(text, white_space);
+    return text;
+}
+
+static bool is_token(const char *given, size_t n, const char *token)
 {
     return n > 0 && n == strlen(token) && sodium_memcmp(given, token, n) == 0;
+}
+
+enum zn_http_right zn_http_right_of(const struct zn_http_tokens *tokens, const char *credentials,
+                                    bool is_trusted)
+{
+    if (tokens->read[0] == '\0' && tokens->write[0] == '\0')
+        return is_trusted ? ZN_HTTP_WRITE : ZN_HTTP_HEALTH;
+    size_t n;
+    const char *given = zn_http_token_in(credentials, &n);
+    if (is_token(given, n, tokens->write))
+        return ZN_HTTP_WRITE;
+    return is_token(given, n, tokens->read) ? ZN_HTTP_READ : ZN_HTTP_HEALTH;
 }

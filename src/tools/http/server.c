@@ -35,30 +35,84 @@
 #include "tools/http/limits.h"
 #include "tools/text/problem.h"
 
-#define TOKEN_MIN 16
 #define BACKLOG 128
 #define LINGER_US ZN_SECOND /* how long shutdown waits for open requests */
 
 /* ---- requests ---- */
 
-/* Browsers send the token as a password. */
-static bool is_authorized(struct zmqnet_http *h, struct zn_http_exchange *x)
+/* A proxy on this machine makes every client look local, so its headers count as another host. */
+static bool is_forwarded(const struct zn_http_exchange *x)
 {
+    static const char *const headers[] = {"Forwarded",         "Via",
+                                          "X-Forwarded-For",   "X-Forwarded-Host",
+                                          "X-Forwarded-Proto", "X-Real-IP"};
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++)
+        if (zn_http_header(x, headers[i]) != nullptr)
+            return true;
+    return false;
+}
+
+/* In a mesh with keys, not even a local user may bypass the keys. */
+static bool is_trusted(const struct zn_http_exchange *x)
+{
+    if (!x->slot->is_from_this_machine || is_forwarded(x))
+        return false;
+    zmqnet_peers *peers = zn_http_peers(x->http);
+    bool has_keys = peers != nullptr && zmqnet_peers_security(peers) != ZMQNET_SECURITY_NONE;
+    zmqnet_peers_free(&peers);
+    return !has_keys;
+}
+
+struct access {
+    enum zn_http_right right;
+    bool is_by_password;                  /* browsers send the token as a password */
+    bool has_read_token, has_write_token; /* of the server */
+};
+
+static struct access access_of(const struct zn_http_exchange *x)
+{
+    struct zmqnet_http *h = x->http;
     const char *authorization = zn_http_header(x, "Authorization");
-    if (h->token[0] == '\0') { /* in a mesh with keys a local user must not go around the keys */
-        zmqnet_peers *peers = zn_http_peers(h);
-        bool allowed = peers == NULL || zmqnet_peers_security(peers) == ZMQNET_SECURITY_NONE;
-        zmqnet_peers_free(&peers);
-        return allowed;
-    }
-    if (authorization != NULL && strncasecmp(authorization, "Bearer ", 7) == 0)
-        return zn_http_is_token(authorization + 7, strlen(authorization + 7), h->token);
-    char *password = NULL;
+    char *password = nullptr;
     char *user = MHD_basic_auth_get_username_password(x->connection, &password);
-    bool allowed = password != NULL && zn_http_is_token(password, strlen(password), h->token);
+    const char *credentials = password != nullptr ? password : "";
+    if (authorization != nullptr && strncasecmp(authorization, "Bearer ", 7) == 0)
+        credentials = authorization + 7;
+    const bool trusted = is_trusted(x);
+    pthread_mutex_lock(&h->lock);
+    const struct access access = {.right = zn_http_right_of(&h->tokens, credentials, trusted),
+                                  .is_by_password = password != nullptr,
+                                  .has_read_token = h->tokens.read[0] != '\0',
+                                  .has_write_token = h->tokens.write[0] != '\0'};
+    pthread_mutex_unlock(&h->lock);
     MHD_free(user);
     MHD_free(password);
-    return allowed;
+    return access;
+}
+
+static enum MHD_Result refuse_reading(struct zn_http_exchange *x, struct access access)
+{
+    if (access.has_read_token || access.has_write_token)
+        return zn_http_respond_line(x, MHD_HTTP_UNAUTHORIZED,
+                                    "this request requires the replica's token. Add the header "
+                                    "Authorization: Bearer TOKEN");
+    return zn_http_respond_line(
+        x, MHD_HTTP_UNAUTHORIZED,
+        "a request requires a token if it comes from another host or through a proxy, or if the "
+        "mesh has keys, but this replica has no token. Start the replica with the option "
+        "`http_token` to allow reading, or with `http_write_token` to allow /send too");
+}
+
+static enum MHD_Result refuse_writing(struct zn_http_exchange *x, struct access access)
+{
+    if (!access.has_write_token)
+        return zn_http_respond_line(x, MHD_HTTP_FORBIDDEN,
+                                    "this token only reads. Start the replica with the option "
+                                    "`http_write_token`, and use the token in that file");
+    /* Only a 401 makes a browser ask for another password. */
+    return zn_http_respond_line(
+        x, access.is_by_password ? MHD_HTTP_UNAUTHORIZED : MHD_HTTP_FORBIDDEN,
+        "this token only reads. Use the token in the file of the option `http_write_token`");
 }
 
 static enum MHD_Result respond_too_large(struct zn_http_exchange *x, uint64_t bytes)
@@ -75,6 +129,7 @@ static enum MHD_Result on_headers(struct zmqnet_http *h, struct zn_http_exchange
                                   const char *path, const char *method)
 {
     uint64_t bytes = 0;
+    struct access access = {.right = ZN_HTTP_HEALTH};
     x->route = zn_http_route_find(method, path);
     if (x->route == NULL)
         return zn_http_respond_line(
@@ -87,15 +142,16 @@ static enum MHD_Result on_headers(struct zmqnet_http *h, struct zn_http_exchange
                                  zn_http_header(x, "Sec-Fetch-Site"), names);
         if (why != NULL)
             return zn_http_respond_line(x, MHD_HTTP_FORBIDDEN, why);
-        if (!is_authorized(h, x))
-            return zn_http_respond_line(x, MHD_HTTP_UNAUTHORIZED,
-                                        "this request requires the replica's token. Add the header "
-                                        "Authorization: Bearer TOKEN");
+        access = access_of(x);
+        if (access.right < ZN_HTTP_READ)
+            return refuse_reading(x, access);
     }
     if (!zn_http_route_allows(x->route, method))
         return zn_http_respond_line(
             x, MHD_HTTP_METHOD_NOT_ALLOWED,
             "this path does not support the method. Use the method in the Allow header");
+    if (strcmp(x->route->method, "GET") != 0 && access.right < ZN_HTTP_WRITE)
+        return refuse_writing(x, access);
     const char *length = zn_http_header(x, "Content-Length");
     if (length != NULL &&
         (zn_parse_u64(length, 0, UINT64_MAX, &bytes) != 0 || bytes > ZMQNET_MESSAGE_MAX))
@@ -214,6 +270,15 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     *state = NULL;
 }
 
+/* A connection of this machine to one of its own addresses has that address at both ends. */
+static bool is_from_this_machine(int fd, const union zn_address *from)
+{
+    union zn_address to;
+    socklen_t bytes = sizeof to;
+    return zn_address_is_loopback(from) ||
+           (getsockname(fd, &to.any, &bytes) == 0 && zn_address_same_host(from, &to));
+}
+
 static void on_connection(void *arg, struct MHD_Connection *connection, void **state,
                           enum MHD_ConnectionNotificationCode what)
 {
@@ -228,32 +293,40 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
         info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
         int fd = info->connect_fd;
         info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-        *state =
-            zn_http_slots_acquire(&h->slots, fd, (const void *)info->client_addr, zn_clock_us());
+        const union zn_address *from = (const void *)info->client_addr;
+        slot = zn_http_slots_acquire(&h->slots, fd, from, zn_clock_us());
+        slot->is_from_this_machine = is_from_this_machine(fd, from);
+        *state = slot;
     }
     pthread_mutex_unlock(&h->lock);
 }
 
 /* ---- opening ---- */
 
-static int read_token(struct zmqnet_http *h, const char *path, struct zmqnet_diag *diag)
+static int read_token(const char *path, char token[ZN_HTTP_TOKEN_MAX + 1], struct zmqnet_diag *diag)
 {
     struct stat file;
     char fault[ZN_FILE_FAULT_MAX];
-    size_t n;
-    int error = zn_file_read(path, 0, h->token, ZN_HTTP_TOKEN_MAX, &n, &file);
+    char text[4096];
+    size_t text_bytes, n;
+    int error = zn_file_read(path, 0, text, sizeof text - 1, &text_bytes, &file);
     if (error != 0 && error != EFBIG) /* the token is at the beginning */
         return zn_error_set(diag, ZMQNET_EINVAL, "%s: %s", path, strerror(error));
     if (zn_file_fault(&file, path, ZN_FILE_SECRET, fault) != NULL)
         return zn_error_set(diag, ZMQNET_ESECURITY, "%s: %s", path, fault);
-    h->token[n] = '\0';
-    h->token[strcspn(h->token, " \t\r\n")] = '\0';
-    if (strlen(h->token) >= TOKEN_MIN)
-        return 0;
-    return zn_error_set(diag, ZMQNET_EINVAL,
-                        "%s must contain a token of at least %d characters. To create one, run: "
-                        "(umask 077; openssl rand -hex 16 > FILE)",
-                        path, TOKEN_MIN);
+    if (memchr(text, '\0', text_bytes) != nullptr)
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "%s is UTF-16 or binary. Save the token as plain text, in UTF-8", path);
+    text[text_bytes] = '\0';
+    const char *found = zn_http_token_in(text, &n);
+    if (n < ZN_HTTP_TOKEN_MIN || n > ZN_HTTP_TOKEN_MAX)
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "%s must contain a token of %d to %d characters. To create one, run: "
+                            "(umask 077; openssl rand -hex 16 > FILE)",
+                            path, ZN_HTTP_TOKEN_MIN, ZN_HTTP_TOKEN_MAX);
+    memcpy(token, found, n);
+    token[n] = '\0';
+    return 0;
 }
 
 /* localhost has an address of each family, and more programs try IPv4. */
@@ -382,7 +455,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
                                                .on_event = on_event,
                                                .on_close = on_close,
                                                .arg = h};
-    int rc = token_file != NULL ? read_token(h, token_file, diag) : 0;
+    int rc = token_file != NULL ? read_token(token_file, h->tokens.read, diag) : 0;
     if (rc == 0)
         rc = listen_at(h, address, diag);
     if (rc == 0 && zmqnet_observe(node, &callbacks) != 0) {
@@ -399,6 +472,31 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
         zmqnet_http_close(out);
     }
     return rc;
+}
+
+int zmqnet_http_admit_writers(zmqnet_http *h, const char *token_file, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag unread;
+    char token[ZN_HTTP_TOKEN_MAX + 1];
+    if (diag == nullptr)
+        diag = &unread;
+    *diag = (struct zmqnet_diag){0};
+    if (token_file == nullptr)
+        return 0;
+    int rc = read_token(token_file, token, diag);
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&h->lock);
+    const bool is_distinct = strcmp(token, h->tokens.read) != 0;
+    if (is_distinct)
+        stpcpy(h->tokens.write, token);
+    pthread_mutex_unlock(&h->lock);
+    if (!is_distinct)
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "%s contains the token for reading, so every reader could write. Give "
+                            "the options `http_token` and `http_write_token` different tokens",
+                            token_file);
+    return 0;
 }
 
 /* ---- what the program adds ---- */

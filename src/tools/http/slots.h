@@ -15,6 +15,7 @@ struct zn_http_slot {
     /* A hash of the client's network address. A nearly full server evicts a connection of the
      * network that holds the most slots. */
     uint8_t network;
+    bool is_from_this_machine;
     /* Exempt from eviction, because the connection waits for the receipt of a message. */
     bool is_pinned;
     uint64_t since_us; /* when the wait for the current request began */

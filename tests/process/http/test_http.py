@@ -478,7 +478,7 @@ def test_a_port_in_use_is_reported():
 
 @pytest.mark.parametrize(
     "address",
-    ["8080", "localhost", "localhost:0", "example.com:80", ":8080", "localhost:99999", "[::1:80"],
+    ["8080", "localhost", "localhost:0", "example.com:80", "localhost:99999", "[::1:80"],
 )
 def test_a_bad_address_is_a_usage_error(address):
     with Mesh(run=0) as mesh:
@@ -507,6 +507,10 @@ def test_a_bad_token_file_is_refused(token):
         token.chmod(0o600)
         token.write_text("secret\n")
         refused(token, 2, " must contain a token")
+        token.write_text("x" * 257)
+        refused(token, 2, " must contain a token of 16 to 256")
+        token.write_text(TOKEN, encoding="utf-16")
+        refused(token, 2, " is UTF-16")
 
 
 def test_up_gives_the_replicas_consecutive_ports():

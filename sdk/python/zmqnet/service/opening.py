@@ -65,6 +65,7 @@ def open[S](
     advertise: str | None = None,
     http: str | None = None,
     http_token: Path | None = None,
+    http_write_token: Path | None = None,
     replace: bool | None = None,
     restore: Path | None = None,
     restore_as_copy: bool | None = None,
@@ -119,9 +120,10 @@ def open[S](
 
     See Replica for the other options. An option that is None is taken from its environment
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
-    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY,
-    ZMQNET_BACKUPS, ZMQNET_PAUSED, ZMQNET_JOIN or ZMQNET_ADVERTISE. ZMQNET_SET_ASIDE=1 sets
-    `set_aside`, and ZMQNET_JOIN_FILE names a file with the token. A misspelt variable is an Error.
+    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_HTTP_WRITE_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE,
+    ZMQNET_RESTORE_AS_COPY, ZMQNET_BACKUPS, ZMQNET_PAUSED, ZMQNET_JOIN or ZMQNET_ADVERTISE.
+    ZMQNET_SET_ASIDE=1 sets `set_aside`, and ZMQNET_JOIN_FILE names a file with the token. A
+    misspelt variable is an Error.
 
     open() blocks until the service is ready, and reports what it is waiting for to the logger
     "zmqnet". Inside a running event loop it returns immediately, and `with`, `async with`, `await`
@@ -340,7 +342,7 @@ def settings_of(programs: list[str], options: Options) -> Settings:
                 "program={Jobs: 'OtherJobs'}"
             )
     given = {name: options[name] for name in ("name", "listen", "http", *OF_CLUSTER)}
-    for name in "peers", "data_dir", "key_file", "http_token":
+    for name in "peers", "data_dir", "key_file", "http_token", "http_write_token":
         given[name] = os.fsencode(options[name]) if options[name] else None
     status, text, found = lib.find_settings(programs, not options["replica"], **given)
     check(status, text)
@@ -348,7 +350,9 @@ def settings_of(programs: list[str], options: Options) -> Settings:
         logger.warning("%s", found["warning"])
     if found["ignores_peers"]:
         logger.warning(NO_NAME, ", ".join(programs), found["directory"])
-    of_replica = {name: found[name] for name in ("listen", "http", "http_token")}
+    of_replica = {
+        name: found[name] for name in ("listen", "http", "http_token", "http_write_token")
+    }
     if found["is_managed"]:
         of_replica |= {name: found[name] for name in (*OF_CLUSTER, "create")}
     return Settings(

@@ -294,6 +294,8 @@ static int open_http(struct server *s, struct zmqnet_diag *diag)
     struct zmqnet_diag why;
     char text[ZN_HOST_MAX + 64];
     int rc = zmqnet_http_open(&s->http, s->node, s->raft, s->o->http, s->o->http_token, &why);
+    if (rc == 0)
+        rc = zmqnet_http_admit_writers(s->http, s->o->http_write_token, &why);
     if (rc != 0)
         return zn_error_set(diag, rc, "--http: %s", why.text);
     snprintf(text, sizeof text, "url=http://%s/", s->o->http);

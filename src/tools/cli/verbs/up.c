@@ -169,6 +169,10 @@ static void exec_replica(const struct up *u, struct child *c, const int out[2], 
         args[n++] = "--http-token";
         args[n++] = o->http_token;
     }
+    if (o->http_write_token != NULL) {
+        args[n++] = "--http-write-token";
+        args[n++] = o->http_write_token;
+    }
     assert(n < ARGS_MAX);
 
     for (size_t i = 0; i < zn_option_rows_n; i++) {

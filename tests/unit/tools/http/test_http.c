@@ -60,15 +60,40 @@ TEST(test_cross_site_requests_are_recognised)
     is_foreign("localhost:8080", NULL, "same-site");
 }
 
+#define READS "0123456789abcdef"
+#define WRITES "fedcba9876543210"
+
 TEST(test_only_the_exact_token_is_accepted)
 {
-    const char *token = "0123456789abcdef";
-    assert_true(zn_http_is_token("0123456789abcdef", 16, token));
-    assert_false(zn_http_is_token("", 0, token));
-    assert_false(zn_http_is_token("0123456789abcdeF", 16, token));
-    assert_false(zn_http_is_token("0123456789abcdef0", 17, token));
-    assert_false(zn_http_is_token("0123456789abcdef0123456789abcdef", 32, token));
-    assert_false(zn_http_is_token("", 0, ""));
+    static const struct zn_http_tokens tokens = {.read = READS};
+    static const char *const wrong[] = {"", " ", "0123456789abcdeF", READS "0", READS READS, "0"};
+    assert_int_equal(zn_http_right_of(&tokens, READS, false), ZN_HTTP_READ);
+    assert_int_equal(zn_http_right_of(&tokens, "\xef\xbb\xbf " READS "\r", false), ZN_HTTP_READ);
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
+        assert_int_equal(zn_http_right_of(&tokens, wrong[i], false), ZN_HTTP_HEALTH);
+}
+
+TEST(trust_counts_only_while_no_token_is_set)
+{
+    static const struct {
+        struct zn_http_tokens tokens;
+        const char *credentials;
+        enum zn_http_right stranger, trusted;
+    } rows[] = {
+        {{"", ""}, "", ZN_HTTP_HEALTH, ZN_HTTP_WRITE},
+        {{"", ""}, READS, ZN_HTTP_HEALTH, ZN_HTTP_WRITE},
+        {{READS, ""}, "", ZN_HTTP_HEALTH, ZN_HTTP_HEALTH},
+        {{READS, ""}, READS, ZN_HTTP_READ, ZN_HTTP_READ},
+        {{"", WRITES}, "", ZN_HTTP_HEALTH, ZN_HTTP_HEALTH},
+        {{"", WRITES}, WRITES, ZN_HTTP_WRITE, ZN_HTTP_WRITE},
+        {{READS, WRITES}, READS, ZN_HTTP_READ, ZN_HTTP_READ},
+        {{READS, WRITES}, WRITES, ZN_HTTP_WRITE, ZN_HTTP_WRITE},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct zn_http_tokens *tokens = &rows[i].tokens;
+        assert_int_equal(zn_http_right_of(tokens, rows[i].credentials, false), rows[i].stranger);
+        assert_int_equal(zn_http_right_of(tokens, rows[i].credentials, true), rows[i].trusted);
+    }
 }
 
 #define CAPACITY 17 /* 14 are kept open, the others are on their way out */
