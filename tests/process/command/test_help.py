@@ -89,7 +89,7 @@ def test_pages_can_be_printed_as_json(args):
     "variable, value, hint",
     [
         ("ZMQNET_VERBOSE", "loud", "a number"),
-        ("ZMQNET_JSON", "maybe", "1 or 0"),
+        ("ZMQNET_JSON", "maybe", "yes, true or on"),
     ],
 )
 def test_a_bad_variable_is_named_with_a_hint(variable, value, hint):
