@@ -504,9 +504,6 @@ static bool has_variable(const struct zn_option *row, enum zn_verb verb)
     /* zn_command_token() reads these, because an empty token differs from none. */
     if (row->offset == AT(join) || row->offset == AT(join_file))
         return false;
-    /* A ZMQNET_FORCE that was set for `reload` must not decide what is overwritten. */
-    if (row->offset == AT(force) && (BACKING_UP & 1u << verb))
-        return false;
     /* A ZMQNET_ALL that was set for `backup` must not decide what is deleted. */
     bool selects = row->offset == AT(all) || row->offset == AT(call) || row->offset == AT(state);
     return !(selects && (REPAIRING & 1u << verb));

@@ -284,7 +284,7 @@ def test_a_backup_replaces_only_a_backup(log):
         (["--all", "all"], "it is not a backup"),
         ([snapshot], "it is a part of a data directory"),
     ]:
-        done = log.zmqnet("backup", *args, extra_env={"ZMQNET_FORCE": "1"})
+        done = log.zmqnet("backup", *args, extra_env={"ZMQNET_FORCE": "no"})
         assert done.code == 1 and f"was not replaced, because {why}" in done.err, done
         assert "--force" in done.err
     assert "notes was not replaced, because it is not a backup" in result_of(

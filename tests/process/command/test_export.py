@@ -227,7 +227,7 @@ def test_an_export_replaces_only_an_export(here):
     ]
     before = contents(here.path)
     for args in others:
-        done = here.export(*args, code=2, before=["env", "ZMQNET_FORCE=1"])
+        done = here.export(*args, code=2, before=["env", "ZMQNET_FORCE=no"])
         assert "was not replaced" in done.err and "--force" in done.err, done
     assert contents(here.path) == before
     for args in others:
