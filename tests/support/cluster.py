@@ -168,7 +168,8 @@ class Counters(Cluster):
     """The machines run examples/service_counter.c."""
 
     def launch(self, name, *_, token=None):
-        variables = {"NAME": name, "DATA": name, "LISTEN": self.listen(name), "JOIN": token or ""}
+        variables = {"NAME": name, "DATA": name, "LISTEN": self.listen(name)}
+        variables |= {"JOIN": token} if token else {}
         variables = {f"ZMQNET_{key}": value for key, value in variables.items()}
         self.adopt(name, self.spawn(env.BUILD / "service-counter", extra_env=variables))
         return self.procs[name]
