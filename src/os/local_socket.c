@@ -6,6 +6,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "os/entropy.h"
 #include "os/fs.h"
 #include "os/socket.h"
 
@@ -30,8 +31,41 @@ static void address_by_descriptor(struct sockaddr_un *address, int dir)
 
 /* ---- listening ---- */
 
-/* Never follows a link, which a user of the group could have put in the socket's place. With an
- * ACL, the group's bits are a mask, and do not say that the group may write. */
+/* Moves the socket into the directory `shelter`, changes its mode there, and moves it back. */
+static void chmod_in_shelter(int dir, int shelter, mode_t mode)
+{
+    struct stat file;
+    /* Another user could have replaced the new directory. */
+    if (fstat(shelter, &file) != 0 || file.st_uid != geteuid() ||
+        (file.st_mode & (S_IWGRP | S_IWOTH)) ||
+        renameat(dir, ZN_LOCAL_SOCKET_NAME, shelter, ZN_LOCAL_SOCKET_NAME) != 0)
+        return;
+    if (zn_fs_lstat(shelter, ZN_LOCAL_SOCKET_NAME, &file) == 0 && S_ISSOCK(file.st_mode))
+        (void)!fchmodat(shelter, ZN_LOCAL_SOCKET_NAME, mode, 0);
+    (void)renameat(shelter, ZN_LOCAL_SOCKET_NAME, dir, ZN_LOCAL_SOCKET_NAME);
+}
+
+/* Never follows a link, which a user of the group could have put in the socket's place.
+ *
+ * AT_SYMLINK_NOFOLLOW always fails before glibc 2.32. Later versions and musl need either /proc or
+ * fchmodat2() of Linux 6.6. A plain chmod() is safe in a directory that no other user can change.
+ * That is the second choice, because a full disk has no room for a directory. */
+static void chmod_socket(int dir, mode_t mode)
+{
+    if (fchmodat(dir, ZN_LOCAL_SOCKET_NAME, mode, AT_SYMLINK_NOFOLLOW) == 0)
+        return;
+    char name[sizeof ZN_LOCAL_SOCKET_NAME ".12345678"];
+    snprintf(name, sizeof name, ZN_LOCAL_SOCKET_NAME ".%08x", (unsigned)zn_rand_incarnation());
+    if (zn_fs_mkdir(dir, name) != 0)
+        return;
+    int shelter = zn_fs_open(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    if (shelter >= 0)
+        chmod_in_shelter(dir, shelter, mode);
+    zn_fs_close(&shelter);
+    (void)zn_fs_rmdir(dir, name);
+}
+
+/* With an ACL, the group's bits are a mask, and do not say that the group may write. */
 static void share_with_group(int dir, const struct stat *socket)
 {
     struct stat directory;
@@ -39,7 +73,7 @@ static void share_with_group(int dir, const struct stat *socket)
         return;
     if (socket->st_gid == directory.st_gid ||
         fchownat(dir, ZN_LOCAL_SOCKET_NAME, (uid_t)-1, directory.st_gid, AT_SYMLINK_NOFOLLOW) == 0)
-        (void)!fchmodat(dir, ZN_LOCAL_SOCKET_NAME, USER_MODE | GROUP_MODE, AT_SYMLINK_NOFOLLOW);
+        chmod_socket(dir, USER_MODE | GROUP_MODE);
 }
 
 /* Connecting requires the right to write to the socket's file (unix(7)). Fails if the file system
@@ -47,7 +81,9 @@ static void share_with_group(int dir, const struct stat *socket)
 static int set_mode(int dir)
 {
     struct stat socket;
-    (void)!fchmodat(dir, ZN_LOCAL_SOCKET_NAME, USER_MODE, AT_SYMLINK_NOFOLLOW);
+    if (zn_fs_lstat(dir, ZN_LOCAL_SOCKET_NAME, &socket) == 0 &&
+        (socket.st_mode & 0777) != USER_MODE)
+        chmod_socket(dir, USER_MODE);
     if (zn_fs_lstat(dir, ZN_LOCAL_SOCKET_NAME, &socket) != 0)
         return -1;
     if (socket.st_mode & (S_IWGRP | S_IWOTH)) {
@@ -84,7 +120,7 @@ int zn_local_socket_listen(int dir, const char *path)
     int fd = zn_socket_open(AF_UNIX);
     if (fd < 0)
         return -1;
-    (void)!fchmod(fd, USER_MODE); /* the file inherits this mode, even if fchmodat() lacks /proc */
+    (void)!fchmod(fd, USER_MODE); /* the file inherits this mode, less the umask */
     if (bind(fd, (struct sockaddr *)&address, sizeof address) == 0 && set_mode(dir) == 0 &&
         listen(fd, BACKLOG) == 0)
         return fd;
