@@ -2,6 +2,9 @@
 #include "base/remedy.h"
 
 #include <stdio.h>
+#include <string.h>
+
+#include "base/parse.h"
 
 /* A stopped process still accepts TCP connections, like a host behind a firewall. So does a proxy
  * with nobody behind it. */
@@ -57,4 +60,46 @@ const char *zn_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REM
     if ((size_t)cause < sizeof remedies / sizeof *remedies && remedies[cause] != NULL)
         snprintf(out, ZN_REMEDY_MAX, remedies[cause], name);
     return out;
+}
+
+/* ---- suggested commands ---- */
+
+#define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%+,-./:@_"
+
+/* Returns the new length, which is at least ZN_QUOTED_MAX once the text has been cut off. */
+static size_t append(char out[ZN_QUOTED_MAX], size_t n, const char *text)
+{
+    return n < ZN_QUOTED_MAX ? n + (size_t)snprintf(out + n, ZN_QUOTED_MAX - n, "%s", text) : n;
+}
+
+static bool is_printable(const char *word, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        if (zn_utf8_control(word + i, bytes - i) > 0)
+            return false;
+    return zn_utf8_prefix(word, bytes) == bytes;
+}
+
+/* Single quotes protect everything but themselves. Unprintable bytes are left to printf(1), because
+ * dash lacks $'...'. */
+const char *zn_quote(const char *word, bool is_path, const char *placeholder,
+                     char out[ZN_QUOTED_MAX])
+{
+    const size_t bytes = strlen(word);
+    const bool is_plain = bytes > 0 && strspn(word, PLAIN) == bytes;
+    const bool needs_printf = !is_printable(word, bytes);
+    if (needs_printf && word[bytes - 1] == '\n') /* $(...) would drop it */
+        return placeholder;
+    size_t n = append(out, 0, is_path && word[0] == '-' ? "./" : "");
+    n = append(out, n, needs_printf ? "\"$(printf %b " : "");
+    n = append(out, n, is_plain ? "" : "'");
+    for (const unsigned char *at = (const unsigned char *)word; *at; at++) {
+        char piece[sizeof "\\0377"] = {(char)*at};
+        if (needs_printf && (*at < ' ' || *at > '~' || *at == '\\'))
+            snprintf(piece, sizeof piece, "\\0%03o", *at);
+        n = append(out, n, *at == '\'' ? "'\\''" : piece);
+    }
+    n = append(out, n, is_plain ? "" : "'");
+    n = append(out, n, needs_printf ? ")\"" : "");
+    return n < ZN_QUOTED_MAX ? out : placeholder;
 }

@@ -12,4 +12,20 @@
 #define ZN_REMEDY(name, cause) zn_remedy(name, cause, (char[ZN_REMEDY_MAX]){0})
 const char *zn_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX]);
 
+/* ---- suggested commands ---- */
+
+/* Leaves room in struct zmqnet_diag for a sentence, and for 200 bytes that name the file. */
+constexpr size_t ZN_QUOTED_MAX = 224;
+
+/* Quotes a path or another word for a POSIX shell, so that a suggested command can be pasted. The
+ * result is one line of printable text, which no log alters. A path cannot be taken for an option.
+ *
+ * If the word is too long, or ends with a newline, these macros give the placeholder instead,
+ * because a part of a path could name another file. The result lives until the end of the enclosing
+ * block. */
+#define ZN_QUOTED_PATH(path) zn_quote(path, true, "PATH", (char[ZN_QUOTED_MAX]){0})
+#define ZN_QUOTED(word, placeholder) zn_quote(word, false, placeholder, (char[ZN_QUOTED_MAX]){0})
+[[nodiscard]] const char *zn_quote(const char *word, bool is_path, const char *placeholder,
+                                   char out[ZN_QUOTED_MAX]);
+
 #endif

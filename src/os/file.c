@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "base/remedy.h"
 #include "os/fs.h"
 
 int zn_file_absolute(const char *path, char *absolute)
@@ -67,6 +68,10 @@ bool zn_file_is_of_root(const struct stat *file)
     return file->st_uid == 0 || is_unmapped(file->st_uid);
 }
 
+#define WITHOUT_THE_FILE                                                                           \
+    ", or use a copy that belongs to this user. A client on a replica's machine needs only the "   \
+    "replica's data directory (--data DIR), without a peers file or a key"
+
 const char *zn_file_fault(const struct stat *file, const char *path, enum zn_file_use use,
                           char *text)
 {
@@ -79,17 +84,21 @@ const char *zn_file_fault(const struct stat *file, const char *path, enum zn_fil
         [ZN_FILE_SECRET] = {077, 037, "other users can read this secret", "600"},
         [ZN_FILE_DATA_DIR] = {002, 002, "every user can change this directory", "o-w"},
     };
-    const uid_t self = zn_fs_user();
     bool root = zn_file_is_of_root(file);
-    if (!root && file->st_uid != self)
-        snprintf(text, ZN_FILE_FAULT_MAX,
-                 "it belongs to another user (uid %u). Run as that user, or change its owner: "
-                 "chown %u %.256s",
-                 file->st_uid, self, path);
-    else if (file->st_mode & (root ? rules[use].bad_of_root : rules[use].bad))
-        snprintf(text, ZN_FILE_FAULT_MAX, "%s. Restrict its permissions: chmod %s %.256s",
-                 rules[use].fault, rules[use].remedy, path);
+    if (!root && file->st_uid != zn_fs_user()) {
+        /* A running replica may need the file, so a change of its owner is no remedy. */
+        snprintf(text, ZN_FILE_FAULT_MAX, "it belongs to another user (uid %u). Run as that user%s",
+                 file->st_uid, use == ZN_FILE_DATA_DIR ? "" : WITHOUT_THE_FILE);
+        return text;
+    }
+    if (!(file->st_mode & (root ? rules[use].bad_of_root : rules[use].bad)))
+        return nullptr;
+    char quoted[ZN_QUOTED_MAX];
+    if (zn_quote(path, true, nullptr, quoted))
+        snprintf(text, ZN_FILE_FAULT_MAX, "%s. Restrict its permissions: chmod %s %s",
+                 rules[use].fault, rules[use].remedy, quoted);
     else
-        return NULL;
+        snprintf(text, ZN_FILE_FAULT_MAX, "%s. Change its mode to %s", rules[use].fault,
+                 rules[use].remedy);
     return text;
 }

@@ -220,3 +220,17 @@ def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
         ["app.mjs:Next", "--all"],
     ):
         tool(mesh, "rehearse", *wrong, "last.backup", code=2)
+
+
+@pytest.mark.parametrize("language", ["node", "python"])
+def test_a_suggested_command_can_be_pasted(language):
+    with Mesh(1, run=0) as mesh:
+        data = mesh.dir / "it's $(here); now"
+        mesh.start(
+            "alpha", argv=[env.ZMQNET, "-p", mesh.path, "serve", "-n", "alpha", "--data", data]
+        )
+        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        done = tool(mesh, "export", "--data", data, "Absent", "-", language=language, code=2)
+        command = done.err.partition("run: ")[2]
+        pasted = proc.run("sh", "-c", f"PATH={env.BUILD}; {command}")
+        assert pasted.code == 0 and "alpha" in pasted.out, (command, pasted)

@@ -14,6 +14,10 @@ const COMMAND_MS = 60000; // an import should outlast a failover
 
 export const usageError = (text) => errorOf(STATUS.ECONFIG, text);
 
+/* For a suggested command, which may be pasted into a POSIX shell. */
+const quoted = (word) =>
+    /^[\w%+,./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
 export class Target {
     name;
     definition; // undefined if the command line names no module
@@ -108,8 +112,8 @@ export class Target {
             const option = asksForPeers ? "--data" : "-p";
             if (error.status === STATUS.ENOLOG)
                 throw usageError(
-                    `the replicas run no service named ${this.name}. ` +
-                        `\`zmqnet ${option} ${peers} status\` lists the services`,
+                    `the replicas run no service named ${this.name}. To list the services, run: ` +
+                        `zmqnet ${option} ${quoted(peers)} status`,
                 );
             explain(error, {
                 noun: "request",

@@ -20,9 +20,9 @@ static int open_and_list(int *fd, const struct zn_datadir *parent, const char *n
                          struct zn_datafile *first, struct zn_fault *fault)
 {
     struct zn_listing listing;
-    char path[300];
+    char path[PATH_MAX + ZN_DATAFILE_NAME_MAX];
     *first = (struct zn_datafile){0};
-    snprintf(path, sizeof path, "%.200s/%s", parent->path, name);
+    snprintf(path, sizeof path, "%s/%s", parent->path, name);
     if (zn_directory_open(fd, parent->fd, name, path, fault) != 0)
         return *fd < 0 && fault->error == ENOENT ? 0 : fault->code;
     if (zn_listing_read(&listing, *fd, ZN_IN_SUBDIRECTORY, fault) != 0)

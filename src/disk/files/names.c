@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/names.h"
+#include "base/remedy.h"
 #include "os/fs.h"
 
 #define SUBDIRECTORY_PREFIX "raft"
@@ -80,19 +81,13 @@ struct zn_aside_name zn_aside_name(const char *log, uint64_t id)
     return name;
 }
 
-static bool is_short_word(const char *path)
-{
-    for (size_t n = 0; path[n] != '\0'; n++)
-        if (n == ZN_NAME_MAX || !(zn_name_allows(path[n]) || path[n] == '/'))
-            return false;
-    return path[0] != '-';
-}
-
 struct zn_remove_command zn_remove_command(const char *path, const char *log)
 {
     struct zn_remove_command command;
-    snprintf(command.text, sizeof command.text, "`zmqnet remove %s%s%s`",
-             path && is_short_word(path) ? path : "DATA_DIR", *log ? " --log-name " : "", log);
+    char quoted[ZN_QUOTED_MAX];
+    bool fits = path && zn_quote(path, true, nullptr, quoted) && strlen(quoted) <= ZN_NAME_MAX;
+    snprintf(command.text, sizeof command.text, "`zmqnet remove %.*s%s%s`", ZN_NAME_MAX,
+             fits ? quoted : "DATA_DIR", *log ? " --log-name " : "", log);
     return command;
 }
 

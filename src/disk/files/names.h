@@ -73,7 +73,7 @@ struct zn_aside_name {
 struct zn_aside_name zn_aside_name(const char *log, uint64_t id);
 
 /* For messages: the command that removes this log from this data directory, in backticks. If `path`
- * is NULL, long, or in need of quotes, the command has a placeholder instead. */
+ * is NULL or long, the command has a placeholder instead. */
 struct zn_remove_command {
     char text[2 * ZN_NAME_MAX + 32];
 };

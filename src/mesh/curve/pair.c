@@ -79,7 +79,7 @@ int zn_key_file_read(const char *path, struct zn_key_pair *keys, struct zmqnet_d
                           "created, or specify another key file",
                           path, strerror(error));
     else if (zn_file_fault(&file, path, ZN_FILE_SECRET, fault))
-        rc = zn_error_set(diag, ZMQNET_ESECURITY, "%s: %s", path, fault);
+        rc = zn_error_set_for_path(diag, ZMQNET_ESECURITY, path, ": %s", fault);
     else if (!find_key(text, "public-key", keys->public_key) ||
              !find_key(text, "secret-key", keys->secret_key) || !fits(keys))
         rc = zn_error_set(diag, ZMQNET_ESECURITY,

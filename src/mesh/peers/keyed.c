@@ -41,7 +41,7 @@ static int read_text(const char *path, int fd, char **text, size_t *bytes, struc
     if (fd < 0 || zn_fs_fstat(fd, &file) != 0)
         return ZMQNET_ESYSTEM;
     if (zn_file_fault(&file, path, ZN_FILE_SECRET, fault) && !zn_volume_has_path(path, fd))
-        return zn_error_set(diag, ZMQNET_ESECURITY, "%s: %s", path, fault);
+        return zn_error_set_for_path(diag, ZMQNET_ESECURITY, path, ": %s", fault);
     if (file.st_size > (off_t)ZN_PEERS_FILE_MAX)
         return ZMQNET_ECONFIG;
     *text = malloc((size_t)file.st_size + 1);

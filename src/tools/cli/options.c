@@ -18,6 +18,7 @@
 #include "base/errors.h"
 #include "base/nearest.h"
 #include "base/parse.h"
+#include "base/remedy.h"
 #include "base/units.h"
 #include "os/environment.h"
 #include "tools/cli/limits.h"
@@ -360,7 +361,8 @@ static int wrong_args(const struct zn_options *o, struct zn_problem *problem)
     else if (word[0] != '\0' && find_row(1u << o->verb, 'n') != NULL)
         option = 'n';
     if (option != 0)
-        snprintf(hint, sizeof hint, "did you mean zmqnet %s -%c %s?", verb->name, option, word);
+        snprintf(hint, sizeof hint, "did you mean `zmqnet %s -%c %s`?", verb->name, option,
+                 ZN_QUOTED(word, option == 'p' ? "FILE" : "NAME"));
     else
         snprintf(hint, sizeof hint, "usage: zmqnet %s [options] %s", verb->name, verb->args);
     if (o->args_n < verb->args_min)

@@ -313,7 +313,7 @@ static int read_token(const char *path, char token[ZN_HTTP_TOKEN_MAX + 1], struc
     if (error != 0 && error != EFBIG) /* the token is at the beginning */
         return zn_error_set(diag, ZMQNET_EINVAL, "%s: %s", path, strerror(error));
     if (zn_file_fault(&file, path, ZN_FILE_SECRET, fault) != NULL)
-        return zn_error_set(diag, ZMQNET_ESECURITY, "%s: %s", path, fault);
+        return zn_error_set_for_path(diag, ZMQNET_ESECURITY, path, ": %s", fault);
     if (memchr(text, '\0', text_bytes) != nullptr)
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "%s is UTF-16 or binary. Save the token as plain text, in UTF-8", path);

@@ -101,17 +101,18 @@ def test_files_that_others_can_touch_are_refused():
             (data, 2, 0o777, "chmod o-w"),
         ):
 
-            def refused(remedy, path=path, code=code):
+            def refused(text, code=code):
                 done = mesh.zmqnet("serve", "-n", "alpha", "--data", data)
-                assert done.code == code and f"{remedy} {path}" in done.err, done
+                assert done.code == code and text in done.err, done
+                assert "chown" not in done.err
 
             before = path.stat()
             path.chmod(mode)
-            refused(remedy)
+            refused(f"{remedy} {path}")
             path.chmod(before.st_mode)
             if os.geteuid() == 0:  # only root can give files away
                 os.chown(path, 1, 1)
-                refused("chown 0")
+                refused(f"{path}: it belongs to another user (uid 1). Run as that user")
                 os.chown(path, 0, 0)
         mesh.start("alpha", args=["--data", data])
 

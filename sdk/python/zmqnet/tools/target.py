@@ -7,6 +7,7 @@ import dataclasses
 import functools
 import importlib
 import os
+import shlex
 import sys
 import typing
 
@@ -143,7 +144,7 @@ class Target:
                 raise Error(
                     f"the replicas run no service named {self.name}. A service is named after "
                     "its class. To list the services, run: "
-                    f"zmqnet {option} {self.route.peers} status",
+                    f"zmqnet {option} {shlex.quote(str(self.route.peers))} status",
                     lib.ECONFIG,
                 ) from None
             if operators.may_succeed_later(error, is_command):

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/names.h"
+#include "base/remedy.h"
 #include "base/shard_name.h"
 #include "disk/files/names.h"
 #include "disk/files/removal.h"
@@ -23,7 +24,7 @@ static int report_fault(const struct zn_options *o, const struct zn_fault *fault
         kind = ZN_PROBLEM_CONFIG;
     else if (fault->code == ZMQNET_EPROTO)
         snprintf(hint, sizeof hint, "that file is corrupt. For details, run: zmqnet inspect %s",
-                 o->args[0]);
+                 ZN_QUOTED_PATH(o->args[0]));
     else
         snprintf(hint, sizeof hint,
                  "%s. Then run the command again, because the removal may be incomplete",

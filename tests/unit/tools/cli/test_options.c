@@ -244,14 +244,15 @@ TEST(a_usage_error_names_the_mistake_and_gives_a_hint)
     bad("bench -s 17M", "-s/--size", "16777216");
     bad("bench a b", "\"a\"", "unexpected argument");
     bad("status extra", "\"extra\"", "unexpected argument");
-    bad("status alpha", "\"alpha\"", "did you mean zmqnet status -n alpha?");
-    bad("wait alpha", "\"alpha\"", "did you mean zmqnet wait -n alpha?");
-    bad("serve alpha", "\"alpha\"", "did you mean zmqnet serve -n alpha?");
-    bad("serve ./mesh.conf", "\"./mesh.conf\"", "did you mean zmqnet serve -p ./mesh.conf?");
-    bad("up peers.json", "\"peers.json\"", "did you mean zmqnet up -p peers.json?");
+    bad("status alpha", "\"alpha\"", "did you mean `zmqnet status -n alpha`?");
+    bad("wait alpha", "\"alpha\"", "did you mean `zmqnet wait -n alpha`?");
+    bad("serve alpha", "\"alpha\"", "did you mean `zmqnet serve -n alpha`?");
+    bad("serve ./mesh.conf", "\"./mesh.conf\"", "did you mean `zmqnet serve -p ./mesh.conf`?");
+    bad("up peers.json", "\"peers.json\"", "did you mean `zmqnet up -p peers.json`?");
     bad("up alpha", "\"alpha\"", "usage: zmqnet up [options]");
-    bad("check peers.json", "\"peers.json\"", "did you mean zmqnet check -p peers.json?");
-    bad("check mesh", "\"mesh\"", "did you mean zmqnet check -p mesh?");
+    bad("check peers.json", "\"peers.json\"", "did you mean `zmqnet check -p peers.json`?");
+    bad("check a;b", "\"a;b\"", "did you mean `zmqnet check -p 'a;b'`?");
+    bad("check mesh", "\"mesh\"", "did you mean `zmqnet check -p mesh`?");
     bad("version peers.json", "\"peers.json\"", "usage: zmqnet version [options]");
     bad("completion", "needs an argument", "bash|zsh|fish");
 }
