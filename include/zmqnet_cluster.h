@@ -124,6 +124,9 @@ zmqnet_cluster_check(zmqnet_node *node, enum zmqnet_cluster_state *state, struct
  * replica through its socket, and the other machines over the network. The machine need not be
  * running, and `dir` need not exist yet. A client on another machine instead passes the file from
  * zmqnet_cluster_grant() to zmqnet_peers_load().
+ *
+ * If the machine belongs to another user, as it does for a script of root, the machine must be
+ * running, because it then relays all calls.
  * client     on success, receives the node. Free it with zmqnet_close().
  * options    as for zmqnet_open(), or NULL. `name`, `via`, `key`, `data_dir` and `local_replica`
  *            must be NULL.

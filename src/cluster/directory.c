@@ -5,10 +5,13 @@
 
 #include "base/errors.h"
 #include "cluster/state.h"
+#include "disk/files/datadir.h"
 #include "disk/files/inspect.h"
 #include "disk/files/names.h"
+#include "os/file.h"
 #include "os/fs.h"
 #include "os/local_socket.h"
+#include "os/volume.h"
 #include "raft/configuration.h"
 
 #define DELETED_DIR "deleted"
@@ -26,6 +29,63 @@ struct zn_path zn_recovery_path(const char *dir, const char *log)
     snprintf(path.text, sizeof path.text, "%s/" ZN_RECOVERY_DIR "/%s" ZN_BACKUP_SUFFIX, dir,
              zn_datafile_subdirectory(log).name);
     return path;
+}
+
+/* ---- the owner ---- */
+
+/* Returns false if the owner is unknown. */
+static bool find_owner(const char *path, uid_t *owner, bool *is_shared)
+{
+    struct stat directory;
+    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    if (fd < 0 && errno == EACCES)
+        fd = zn_fs_open(AT_FDCWD, path, O_PATH | O_DIRECTORY);
+    bool is_found = fd >= 0 && zn_fs_fstat(fd, &directory) == 0;
+    if (is_found) {
+        *owner = zn_file_is_of_root(&directory) ? 0 : directory.st_uid;
+        *is_shared = (directory.st_mode & S_IWGRP) && zn_volume_has(fd, fd);
+    }
+    zn_fs_close(&fd);
+    return is_found;
+}
+
+/* The logs tell who runs the machine, because root may run one in any user's directory, such as a
+ * bind mount. Before the first start, only root needs to be stopped from using such a directory:
+ * another user can write to it only if its owner has allowed that. */
+bool zn_machine_is_foreign(const char *dir, uid_t *owner)
+{
+    bool is_shared;
+    if (!find_owner(zn_path_in(dir, ZN_MACHINE_LOGS).text, owner, &is_shared)) {
+        bool is_hidden = errno == EACCES;
+        if (!(is_hidden || zn_fs_user() == 0) || !find_owner(dir, owner, &is_shared))
+            return false;
+    }
+    return *owner != 0 && *owner != zn_fs_user() && !is_shared;
+}
+
+int zn_machine_check_owner(const char *dir, struct zmqnet_diag *diag)
+{
+    uid_t owner;
+    if (!zn_machine_is_foreign(dir, &owner))
+        return 0;
+    return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
+                                 " belongs to another user (uid %u), who could not use the files "
+                                 "of a replica that this user runs. Nothing was changed. Start the "
+                                 "replica as that user, or choose another directory",
+                                 owner);
+}
+
+int zn_machine_make_directory(const char *dir)
+{
+    if (zn_datadir_make(dir) != 0)
+        return -1;
+    if (zn_fs_access(zn_path_in(dir, ZN_MACHINE_LOGS).text) == 0)
+        return 0;
+    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    if (fd >= 0)
+        zn_volume_adopt(fd);
+    zn_fs_close(&fd);
+    return 0;
 }
 
 /* ---- deleting and renaming ---- */
@@ -77,6 +137,8 @@ static int move_files(int dir, const char *aside)
         return fault.error;
     int fd = zn_fs_open(dir, aside, O_RDONLY | O_DIRECTORY);
     int error = fd < 0 ? errno : 0;
+    if (fd >= 0)
+        zn_volume_share_subdirectory(dir, fd);
     for (size_t i = 0; error == 0 && i < listing.n; i++) {
         const char *name = listing.files[i].name;
         error = zn_fs_rename(dir, name, zn_path_in(aside, name).text) == 0 ? 0 : errno;

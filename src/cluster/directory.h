@@ -20,6 +20,7 @@
 
 #include "base/limits.h"
 #include "cluster/log_names.h"
+#include "os/fs.h"
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
@@ -33,6 +34,15 @@ struct zn_path {
 struct zn_path zn_path_in(const char *dir, const char *name);
 /* Returns the path of a log's backup in ZN_RECOVERY_DIR. */
 struct zn_path zn_recovery_path(const char *dir, const char *log);
+
+/* Returns whether the machine is that of another user, and then sets *owner. This process must
+ * create no file there, because the owner could not read it. All users of a group's volume count as
+ * one user. */
+[[nodiscard]] bool zn_machine_is_foreign(const char *dir, uid_t *owner);
+/* Fails if the machine is foreign. Returns 0, or the code of `diag`. */
+[[nodiscard]] int zn_machine_check_owner(const char *dir, struct zmqnet_diag *diag);
+/* Creates the directory and its parents, unless they exist. Returns 0, or -1 with errno. */
+[[nodiscard]] int zn_machine_make_directory(const char *dir);
 
 /* Both functions can be repeated after a crash, make their result durable, and return 0 or an
  * errno. */

@@ -5,12 +5,12 @@
 #include "base/abi.h"
 #include "base/errors.h"
 #include "cluster/internal.h"
-#include "disk/files/datadir.h"
 #include "disk/files/names.h"
 #include "mesh/peers/keyed.h"
 #include "os/entropy.h"
 #include "os/file.h"
 #include "os/fork.h"
+#include "os/fs.h"
 #include "os/program.h"
 
 /* Below the ephemeral ports, from which a client could connect to itself. */
@@ -237,7 +237,9 @@ static int lock_directory(const struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
     bool may_make = o->options.create || cluster->first_join.token;
-    if (!may_make || zn_datadir_make(cluster->dir) == 0)
+    if (zn_machine_check_owner(cluster->dir, o->diag) != 0)
+        return o->diag->code;
+    if (!may_make || zn_machine_make_directory(cluster->dir) == 0)
         cluster->dir_fd = zn_fs_open(AT_FDCWD, cluster->dir, O_RDONLY | O_DIRECTORY);
     if (cluster->dir_fd < 0 && errno == ENOENT && !may_make)
         return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
@@ -651,8 +653,11 @@ int zmqnet_cluster_connect(zmqnet_node **client, const char *dir,
     zn_secret_wipe(secret_key, sizeof secret_key);
     options.size = sizeof options;
     options.data_dir = absolute;
-    /* Another user may be allowed to use the socket, and the machine then relays all calls. */
-    if (rc == ZMQNET_ESYSTEM && error == EACCES)
+    /* Root cannot trust another user's file, and other users cannot read it. They may be allowed to
+     * use the socket, and the machine then relays all calls. */
+    uid_t owner;
+    if ((rc == ZMQNET_ESYSTEM && error == EACCES) ||
+        (rc != 0 && zn_machine_is_foreign(absolute, &owner)))
         return zmqnet_open(client, NULL, &options, diag);
     /* The machine writes its file at its first start, and repairs a damaged one. */
     if (rc == ZMQNET_ECONFIG || (rc == ZMQNET_ESYSTEM && error == ENOENT))

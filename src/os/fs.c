@@ -14,6 +14,15 @@
 #include "os/fork.h"
 #include "os/signals.h"
 
+/* A umask such as 0177 takes rights from the owner too. Errors are ignored, because some file
+ * systems have fixed modes. */
+static void undo_umask(int fd, mode_t rights)
+{
+    struct stat file;
+    if (fstat(fd, &file) == 0 && file.st_uid == geteuid() && (file.st_mode & rights) != rights)
+        (void)fchmod(fd, (file.st_mode & 07777) | rights);
+}
+
 int zn_fs_open(int dir, const char *name, int flags)
 {
     zn_fork_delay();
@@ -23,6 +32,8 @@ int zn_fs_open(int dir, const char *name, int flags)
     while (fd < 0 && errno == EINTR);
     zn_fd_set_clofork(fd, true);
     zn_fork_resume();
+    if (fd >= 0 && (flags & O_CREAT))
+        undo_umask(fd, S_IRUSR | S_IWUSR);
     return fd;
 }
 
@@ -113,7 +124,19 @@ int zn_fs_clear_direct(int fd)
 
 void zn_fs_drop_cache(int fd) { (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); }
 
-int zn_fs_mkdir(int dir, const char *name) { return mkdirat(dir, name, 0700); }
+int zn_fs_mkdir(int dir, const char *name)
+{
+    struct stat made;
+    if (mkdirat(dir, name, S_IRWXU) != 0)
+        return -1;
+    int fd = zn_fs_open(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    if (fd >= 0)
+        undo_umask(fd, S_IRWXU);
+    else if (errno == EACCES && zn_fs_lstat(dir, name, &made) == 0)
+        (void)!fchmodat(dir, name, (made.st_mode & 07777) | S_IRWXU, AT_SYMLINK_NOFOLLOW);
+    zn_fs_close(&fd);
+    return 0;
+}
 
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
 {

@@ -15,7 +15,8 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-/* openat() with O_CLOEXEC and O_NOCTTY, closed on fork. A new file gets the mode 0600. */
+/* openat() with O_CLOEXEC and O_NOCTTY, closed on fork. A new file gets the mode 0600, whatever the
+ * umask. */
 int zn_fs_open(int dir, const char *name, int flags);
 /* Closes *fd unless it is -1, and sets it to -1. Keeps errno. */
 void zn_fs_close(int *fd);
@@ -37,7 +38,7 @@ int zn_fs_clear_direct(int fd);
 /* posix_fadvise() with POSIX_FADV_DONTNEED, for the whole file. Only a hint. */
 void zn_fs_drop_cache(int fd);
 
-/* mkdirat() with the mode 0700. */
+/* mkdirat() with the mode 0700, whatever the umask. */
 int zn_fs_mkdir(int dir, const char *name);
 /* fstatat() with AT_SYMLINK_NOFOLLOW. */
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes);

@@ -106,6 +106,13 @@ void zn_volume_share_subdirectory(int dir, int fd)
         zn_volume_share(fd, fd, S_IRWXG);
 }
 
+void zn_volume_adopt(int fd)
+{
+    struct stat directory;
+    if (zn_fs_fstat(fd, &directory) == 0 && (directory.st_mode & S_IXGRP))
+        zn_volume_share(fd, fd, S_IRWXG);
+}
+
 int zn_volume_mkdir(const char *path)
 {
     if (zn_fs_mkdir(AT_FDCWD, path) != 0)

@@ -36,6 +36,9 @@ bool zn_volume_has_path(const char *path, int fd);
 void zn_volume_share(int dir, int fd, mode_t rights);
 /* Like zn_volume_share(), for the subdirectory `fd` of `dir`. */
 void zn_volume_share_subdirectory(int dir, int fd);
+/* Shares a directory that has no data yet, and that the program may have made under its umask. A
+ * directory that the group cannot enter stays private. */
+void zn_volume_adopt(int fd);
 /* As zn_fs_mkdir(), and shares the new directory. */
 int zn_volume_mkdir(const char *path);
 

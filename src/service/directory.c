@@ -9,6 +9,11 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "base/shard_name.h"
+#include "cluster/directory.h"
+#include "disk/files/io.h"
+#include "mesh/peers/load.h"
+#include "mesh/peers/peers.h"
+#include "mesh/transport/local.h"
 #include "os/file.h"
 #include "os/fs.h"
 
@@ -186,4 +191,94 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
         "option `program` to \"%s\". To run both services, open them in one call. If %s is no "
         "longer needed, run `zmqnet remove --log-name %s` for the subdirectory `log`",
         unopened, added, unopened, unopened, unopened);
+}
+
+/* ---- the files of the packages ---- */
+
+static int fail_at_file(const char *dir, const char *name, int error, struct zmqnet_diag *diag)
+{
+    return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, dir, "%s%s: %s. To continue, %s",
+                                 name[0] ? "/" : "", name, strerror(error), zn_fault_remedy(error));
+}
+
+int zn_service_make_directory(const char *dir, struct zmqnet_diag *diag)
+{
+    int dir_fd = -1;
+    if (zn_machine_make_directory(dir) == 0)
+        dir_fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    if (dir_fd < 0)
+        return fail_at_file(dir, "", errno, diag);
+    int fd = zn_io_open_lock(dir_fd, ZN_WORKERS_LOCK);
+    int rc = fd < 0 ? fail_at_file(dir, ZN_WORKERS_LOCK, errno, diag) : 0;
+    zn_fs_close(&fd);
+    zn_fs_close(&dir_fd);
+    return rc;
+}
+
+/* This function and the next return 0, or -1 with errno. */
+static int replace_file(int dir, const char *name, const char *text, size_t bytes)
+{
+    char draft[NAME_MAX + 1];
+    snprintf(draft, sizeof draft, "%s.new", name);
+    int fd = zn_io_create(dir, draft);
+    int rc = fd < 0 ? -1 : zn_io_write(fd, text, bytes, 0);
+    zn_fs_close(&fd);
+    return rc == 0 ? zn_fs_rename(dir, draft, name) : -1;
+}
+
+static int overwrite_file(int dir, const char *name, const char *text, size_t bytes)
+{
+    struct stat file;
+    int fd = zn_fs_open(dir, name, O_WRONLY | O_NOFOLLOW);
+    int rc = fd < 0 || zn_fs_fstat(fd, &file) != 0 ? -1 : zn_io_write(fd, text, bytes, 0);
+    for (size_t at = bytes; rc == 0 && at < (size_t)file.st_size; at++)
+        rc = zn_io_write(fd, " ", 1, at);
+    zn_fs_close(&fd);
+    return rc;
+}
+
+int zn_service_write_file(const char *dir, const char *name, const char *text, size_t bytes,
+                          struct zmqnet_diag *diag)
+{
+    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    int error = fd < 0 || replace_file(fd, name, text, bytes) != 0 ? errno : 0;
+    if ((error == ENOSPC || error == EDQUOT) && overwrite_file(fd, name, text, bytes) == 0)
+        error = 0;
+    zn_fs_close(&fd);
+    return error == 0 ? 0 : fail_at_file(dir, name, error, diag);
+}
+
+/* ---- the directory of another user ---- */
+
+bool zn_service_is_running(const char *dir)
+{
+    struct zn_local_replica replica;
+    struct zmqnet_diag unread;
+    int rc = zn_local_ask(dir, &replica, &unread);
+    zmqnet_peers_free(&replica.peers);
+    return rc == 0;
+}
+
+bool zn_service_needs_relay(const char *dir, const char *peers, const char *key)
+{
+    struct zn_diagnostics unread_diags = {0};
+    struct zn_local_replica replica = {0};
+    struct zmqnet_diag unread;
+    struct stat peers_file, key_file;
+    zmqnet_peers *named = nullptr;
+    char *text = nullptr;
+    size_t bytes;
+    uid_t owner;
+    bool needs_relay = zn_machine_is_foreign(dir, &owner) &&
+                       zn_peers_text(peers, &text, &bytes, &peers_file, &unread_diags) == 0 &&
+                       (peers_file.st_uid == owner ||
+                        (zn_fs_lstat(AT_FDCWD, key, &key_file) == 0 && key_file.st_uid == owner)) &&
+                       zmqnet_peers_parse(text, bytes, &named, nullptr, 0, nullptr) == 0 &&
+                       named->security != ZMQNET_SECURITY_NONE &&
+                       zn_local_ask(dir, &replica, &unread) == 0 &&
+                       replica.peers->hash == named->hash;
+    zmqnet_peers_free(&replica.peers);
+    zmqnet_peers_free(&named);
+    free(text);
+    return needs_relay;
 }

@@ -40,4 +40,27 @@ int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names 
 int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
                                struct zmqnet_diag *diag);
 
+/* ---- the files of the packages ---- */
+
+#define ZN_WORKERS_LOCK "workers.lock"
+
+/* Creates the directory and ZN_WORKERS_LOCK in it, unless they exist. */
+[[nodiscard]] int zn_service_make_directory(const char *dir, struct zmqnet_diag *diag);
+
+/* Replaces a file in the directory. A reader sees the old text or the new one, but the file is not
+ * synced. On a full disk, the file is overwritten in place, and padded with spaces. A replica must
+ * start even then, because only a running replica reports the disk. */
+[[nodiscard]] int zn_service_write_file(const char *dir, const char *name, const char *text,
+                                        size_t bytes, struct zmqnet_diag *diag);
+
+/* ---- the directory of another user ---- */
+
+/* Returns whether a replica runs in the directory, and admits this user to its socket. */
+[[nodiscard]] bool zn_service_is_running(const char *dir);
+
+/* Returns whether a client must leave its calls to the replica in the directory. That is so if the
+ * replica runs the mesh of the file `peers`, and the client cannot trust that file or `key`,
+ * because it belongs to the replica's user. */
+[[nodiscard]] bool zn_service_needs_relay(const char *dir, const char *peers, const char *key);
+
 #endif

@@ -128,6 +128,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         .join = options->join,
         .advertise = options->advertise,
         .set_aside = options->set_aside,
+        .is_dedicated = true,
         .services = &program,
     };
     if (zn_service_names_add(&program, log->program, diag) != 0 ||

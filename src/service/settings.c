@@ -107,6 +107,31 @@ static void find_key(struct zn_service_settings *settings)
         settings->key[0] = '\0';
 }
 
+/* A script of root must not run the replica of another user's service, whatever its options. While
+ * that replica runs, the script is its client, as a further worker would be. */
+static int choose_role(struct zn_service_settings *settings,
+                       const struct zn_service_options *options, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag why;
+    settings->is_client = options->is_client;
+    if (options->is_client || zn_machine_check_owner(settings->dir, &why) == 0)
+        return 0;
+    bool names_no_replica = settings->peers[0] && !settings->name[0];
+    if (options->is_dedicated || !(names_no_replica || zn_service_is_running(settings->dir))) {
+        *diag = why;
+        return why.code;
+    }
+    settings->is_client = true;
+    return 0;
+}
+
+static void choose_relay(struct zn_service_settings *settings)
+{
+    settings->asks_for_peers = true;
+    settings->key[0] = '\0';
+    stpcpy(settings->peers, settings->dir);
+}
+
 /* Leaves `token->absence` set if a machine without data must not create a cluster. */
 static void read_join(struct zn_service_settings *settings, const char *given,
                       struct zn_environment *environment, struct zn_given_token *token)
@@ -158,20 +183,26 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     if (diag->code != 0)
         return diag->code;
 
+    if (choose_role(settings, options, diag) != 0)
+        return diag->code;
+
     /* A peers file or a key may mean another mesh, or fewer rights, than ZMQNET_DATA does. */
     bool is_dir_given = options->data_dir && options->data_dir[0];
     bool means_dir = is_dir_given || (!settings->peers[0] && !settings->key[0]);
     if (!settings->peers[0]) {
-        settings->asks_for_peers = options->is_client && !settings->key[0] && !settings->name[0] &&
+        settings->asks_for_peers = settings->is_client && !settings->key[0] && !settings->name[0] &&
                                    is_of_named_replica(settings->dir) &&
                                    (is_dir_given || zn_fs_access("peers.json") != 0);
         if (settings->asks_for_peers)
-            stpcpy(settings->peers, settings->dir);
-        else if (is_managed(settings, options->is_client))
-            choose_managed(settings, options->is_client);
+            choose_relay(settings);
+        else if (is_managed(settings, settings->is_client))
+            choose_managed(settings, settings->is_client);
     }
     settings->uses_socket =
-        settings->is_managed || (settings->name[0] && (!options->is_client || means_dir));
+        settings->is_managed || (settings->name[0] && (!settings->is_client || means_dir));
+    uid_t owner;
+    if (settings->is_managed && zn_machine_is_foreign(settings->dir, &owner))
+        choose_relay(settings);
     if (settings->is_managed)
         return 0;
     if (!settings->peers[0])
@@ -179,7 +210,9 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     *diag = environment.error;
     if (diag->code == 0 && settings->name[0] && !settings->key[0])
         find_key(settings);
-    return diag->code != 0 || options->is_client ? diag->code : check_under_peers(settings, diag);
+    if (diag->code == 0 && zn_service_needs_relay(settings->dir, settings->peers, settings->key))
+        choose_relay(settings);
+    return diag->code != 0 || settings->is_client ? diag->code : check_under_peers(settings, diag);
 }
 
 /* ---- what each log has ---- */

@@ -32,7 +32,8 @@ struct zn_service_options {
     const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *http_write_token,
         *join, *advertise;
     bool set_aside;
-    bool is_client; /* the process does not want to run the replica */
+    bool is_client;    /* the process does not want to run the replica */
+    bool is_dedicated; /* it cannot be a client instead */
     const struct zn_service_names *services;
 };
 
@@ -50,6 +51,8 @@ struct zn_service_settings {
     /* A new cluster of one is about to start although ./peers.json exists. That is probably a
      * mistake, so the caller warns. */
     bool ignores_peers;
+    /* The option `is_client` is set, or the service belongs to another user. */
+    bool is_client;
     /* Calls reach the replica `name` through the socket in `dir`, and the others over the network.
      */
     bool uses_socket;

@@ -90,6 +90,8 @@
     X(list_backups, listBackups)          /* directory, log: [{ name, size, timeUs, index }] */    \
     X(dissolve_machine, dissolveMachine)  /* directory */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
+    X(make_directory, makeDirectory)      /* directory */                                          \
+    X(write_file, writeFile)              /* directory, name, buffer */                            \
     /* cluster.c; done(status, the result or the text of the error) follows */                     \
     X(operate, operate) /* operation, values, done */                                              \
     /* locks.c */                                                                                  \

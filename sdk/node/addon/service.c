@@ -92,6 +92,7 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
     js_set(env, settings, "warning", text_or_undefined(env, found.warning.text));
     js_set(env, settings, "namesOnlyDir", js_bool(env, found.names_only_dir));
     js_set(env, settings, "ignoresPeers", js_bool(env, found.ignores_peers));
+    js_set(env, settings, "isClient", js_bool(env, found.is_client));
     js_set(env, settings, "usesSocket", js_bool(env, found.uses_socket));
     js_set(env, settings, "asksForPeers", js_bool(env, found.asks_for_peers));
     return settings;
@@ -142,6 +143,26 @@ napi_value addon_dissolve_machine(napi_env env, napi_callback_info info)
     if (dir)
         zn_machine_dissolve(dir);
     return NULL;
+}
+
+napi_value addon_make_directory(napi_env env, napi_callback_info info)
+{
+    struct zmqnet_diag diag = {0};
+    const char *dir = JS_TO_TEXT(env, js_arguments(env, info).at[0]);
+    return js_check(env, dir ? zn_service_make_directory(dir, &diag) : ZMQNET_EINVAL, diag.text);
+}
+
+napi_value addon_write_file(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct zmqnet_diag diag = {0};
+    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
+    const char *name = JS_TO_TEXT(env, arguments.at[1]);
+    const struct js_span text = js_to_span(env, arguments.at[2]);
+    int rc = ZMQNET_EINVAL;
+    if (dir && name)
+        rc = zn_service_write_file(dir, name, (const char *)text.data, text.bytes, &diag);
+    return js_check(env, rc, diag.text);
 }
 
 struct backup_list {

@@ -20,11 +20,11 @@
  *     replica.json   the code of the replica when it was last ready, and the schemas that it ran on
  *     machine.json   in a managed cluster: the name under which the replica was last started
  *
- * In a managed cluster, the library keeps the machine's key and the list of members there too.
+ * The library creates the directory and these files, because it decides their modes. In a managed
+ * cluster, it keeps the machine's key and the list of members there too.
  */
 import cluster from "node:cluster";
 import * as fs from "node:fs";
-import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -82,8 +82,9 @@ export class Election {
     constructor(directory, code) {
         this.#directory = directory;
         this.#code = code;
-        fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
-        this.#fd = fs.openSync(this.#path("workers.lock"), "a+", 0o600);
+        addon.makeDirectory(directory);
+        const { O_RDWR, O_NOFOLLOW } = fs.constants;
+        this.#fd = fs.openSync(this.#path("workers.lock"), O_RDWR | O_NOFOLLOW);
     }
 
     leave() {
@@ -275,20 +276,8 @@ export class Election {
         }
     }
 
-    /* On a full disk, the file is overwritten in place, which needs no new space. A replica must
-     * start even then, because only a running replica reports the disk. */
     #write(name, value) {
-        const [path, draft] = [this.#path(name), this.#path(`${name}.new`)];
-        const text = JSON.stringify(value, null, 4) + "\n";
-        try {
-            fs.writeFileSync(draft, text, { mode: 0o600 });
-            fs.renameSync(draft, path);
-        } catch (error) {
-            const { ENOSPC, EDQUOT } = constants.errno;
-            if (![ENOSPC, EDQUOT].includes(-error.errno) || !fs.existsSync(path)) throw error;
-            const padding = Math.max(0, fs.statSync(path).size - Buffer.byteLength(text));
-            fs.writeFileSync(path, text + " ".repeat(padding), { flag: "r+" });
-        }
+        addon.writeFile(this.#directory, name, Buffer.from(JSON.stringify(value, null, 4) + "\n"));
     }
 }
 

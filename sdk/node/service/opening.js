@@ -128,7 +128,7 @@ export function settingsOf(hosted, given) {
         ...place,
         peers: resolve(place.peers),
         directory: resolve(place.directory),
-        isCandidate: (place.isManaged || place.name !== undefined) && !isClient,
+        isCandidate: (place.isManaged || place.name !== undefined) && !place.isClient,
         waits: options.wait !== false,
         readyTimeout,
         ofReplica: { listen, http, httpToken, httpWriteToken, logLevel, stopSnapshotTimeout },

@@ -48,22 +48,24 @@ static int to_names(PyObject *list, void *to)
 
 static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywords)
 {
-    static char *names[] = {"services", "is_client", "peers",     "name",       "data_dir",
-                            "key_file", "listen",    "http",      "http_token", "http_write_token",
-                            "join",     "advertise", "set_aside", NULL};
+    static char *names[] = {"services",   "is_client",        "peers",  "name",
+                            "data_dir",   "key_file",         "listen", "http",
+                            "http_token", "http_write_token", "join",   "advertise",
+                            "set_aside",  "is_dedicated",     NULL};
     struct zn_service_names services;
     struct zn_service_options given = {.services = &services};
     struct zn_service_settings found;
     struct zmqnet_diag diag;
-    int is_client, set_aside;
+    int is_client, set_aside, is_dedicated;
     if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&pO&O&O&O&O&O&O&O&zzp", names, to_names, &services, &is_client,
+            args, keywords, "O&pO&O&O&O&O&O&O&O&zzpp", names, to_names, &services, &is_client,
             py_to_name, &given.peers, py_to_name, &given.name, py_to_name, &given.data_dir,
             py_to_name, &given.key, py_to_name, &given.listen, py_to_name, &given.http, py_to_name,
             &given.http_token, py_to_name, &given.http_write_token, &given.join, &given.advertise,
-            &set_aside))
+            &set_aside, &is_dedicated))
         return NULL;
     given.is_client = is_client;
+    given.is_dedicated = is_dedicated;
     given.set_aside = set_aside;
     /* The GIL keeps os.environ from changing the environment meanwhile. */
     if (zn_service_find_settings(&found, &given, zn_program_environment(), &diag) != 0)
@@ -85,6 +87,7 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     py_put(&settings, "warning", py_text(found.warning.text));
     py_put(&settings, "names_only_dir", PyBool_FromLong(found.names_only_dir));
     py_put(&settings, "ignores_peers", PyBool_FromLong(found.ignores_peers));
+    py_put(&settings, "is_client", PyBool_FromLong(found.is_client));
     py_put(&settings, "uses_socket", PyBool_FromLong(found.uses_socket));
     py_put(&settings, "asks_for_peers", PyBool_FromLong(found.asks_for_peers));
     return succeed(settings);
@@ -148,6 +151,27 @@ static PyObject *parse_size(PyObject *module, PyObject *args)
 static PyObject *parse_duration_us(PyObject *module, PyObject *args)
 {
     return parse_number(args, zn_parse_duration_us);
+}
+
+static PyObject *make_directory(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag = {0};
+    const char *dir;
+    if (!PyArg_ParseTuple(args, "y", &dir))
+        return nullptr;
+    return py_outcome(zn_service_make_directory(dir, &diag), &diag);
+}
+
+static PyObject *write_file(PyObject *module, PyObject *args)
+{
+    struct zmqnet_diag diag = {0};
+    const char *dir, *name, *text;
+    Py_ssize_t bytes;
+    int status;
+    if (!PyArg_ParseTuple(args, "yss#", &dir, &name, &text, &bytes))
+        return nullptr;
+    PY_BLOCKING(status = zn_service_write_file(dir, name, text, (size_t)bytes, &diag));
+    return py_outcome(status, &diag);
 }
 
 /* read_backup(path, function) calls the function with a Txn on the backup's records. The result is
@@ -227,6 +251,8 @@ bool py_add_service(PyObject *module)
         PY_METHOD("dissolve_machine", dissolve_machine, METH_VARARGS),
         PY_METHOD("parse_size", parse_size, METH_VARARGS),
         PY_METHOD("parse_duration_us", parse_duration_us, METH_VARARGS),
+        PY_METHOD("make_directory", make_directory, METH_VARARGS),
+        PY_METHOD("write_file", write_file, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
         PY_METHOD("list_backups", list_backups, METH_VARARGS),
         PY_METHOD("check_export_path", check_export_path, METH_VARARGS),

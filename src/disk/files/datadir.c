@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "disk/files/io.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/file.h"
@@ -111,21 +112,9 @@ static int identify(struct zn_datadir *dir, struct zn_fault *fault)
     return rc;
 }
 
-/* The program may have made it, under its umask. One that the group cannot enter stays private. */
-static void share_new_directory(const struct zn_datadir *dir)
-{
-    struct stat attributes;
-    if (zn_fs_fstat(dir->fd, &attributes) == 0 && (attributes.st_mode & S_IXGRP))
-        zn_volume_share(dir->fd, dir->fd, S_IRWXG);
-}
-
 static int lock(struct zn_datadir *dir, struct zn_fault *fault)
 {
-    dir->lock_fd = zn_fs_open(dir->fd, ZN_LOCK_NAME, O_CREAT | O_RDWR | O_NOFOLLOW);
-    /* If it is not empty, somebody has given this name to another file. */
-    struct stat file;
-    if (dir->lock_fd >= 0 && zn_fs_fstat(dir->lock_fd, &file) == 0 && file.st_size == 0)
-        zn_volume_share(dir->fd, dir->lock_fd, S_IRGRP | S_IWGRP);
+    dir->lock_fd = zn_io_open_lock(dir->fd, ZN_LOCK_NAME);
     if (dir->lock_fd >= 0 && zn_fs_lock(dir->lock_fd) == 0)
         return 0;
     if (dir->lock_fd >= 0 && errno == EWOULDBLOCK)
@@ -217,7 +206,7 @@ int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault)
     if (identify(dir, fault) != 0)
         return fault->code;
     if (dir->manifest.wal_id == 0)
-        share_new_directory(dir);
+        zn_volume_adopt(dir->fd);
     int rc = lock(dir, fault);
     if (rc == 0)
         rc = identify(dir, fault);
@@ -292,7 +281,7 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
             "replica running, and put an empty directory in its place",
             listing.files[0].name);
     if (rc == 0)
-        share_new_directory(&fresh);
+        zn_volume_adopt(fresh.fd);
     if (rc == 0)
         rc = lock(&fresh, fault);
     if (rc == 0)

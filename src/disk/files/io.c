@@ -34,6 +34,16 @@ int zn_io_create(int dir, const char *name)
     return fd;
 }
 
+int zn_io_open_lock(int dir, const char *name)
+{
+    struct stat file;
+    int fd = zn_fs_open(dir, name, O_CREAT | O_RDWR | O_NOFOLLOW);
+    /* If it is not empty, somebody has given this name to another file. */
+    if (fd >= 0 && zn_fs_fstat(fd, &file) == 0 && file.st_size == 0)
+        zn_volume_share(dir, fd, S_IRGRP | S_IWGRP);
+    return fd;
+}
+
 int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset)
 {
     for (size_t done = 0; done < bytes;) {

@@ -25,6 +25,8 @@ int zn_io_open_direct(int dir, const char *name, int flags, bool *is_direct);
 /* Creates a new, empty file that replaces any file of this name. So no link is followed, and a
  * writer from an earlier process cannot modify the new file. */
 int zn_io_create(int dir, const char *name);
+/* Opens an empty file that exists only to be locked, and creates it if necessary. */
+[[nodiscard]] int zn_io_open_lock(int dir, const char *name);
 /* Writes all the data. If the file system refuses a direct write, O_DIRECT is cleared on the
  * descriptor. */
 int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset);

@@ -141,7 +141,7 @@ int zn_destination_make_directory(const char *path)
     char parent[PATH_MAX];
     if (snprintf(parent, sizeof parent, "%s/..", path) >= (int)sizeof parent)
         return fail(ENAMETOOLONG);
-    bool is_new = zn_fs_mkdir(AT_FDCWD, path) == 0;
+    bool is_new = zn_volume_mkdir(path) == 0;
     if (!is_new && errno != EEXIST)
         return -1;
     /* An existing directory is synced too, because an earlier attempt may have ended after mkdir().

@@ -13,7 +13,6 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
   5. A process whose release cannot start leaves, if other code can take the replica back."""
 
 import contextlib
-import errno
 import fcntl
 import json
 import os
@@ -23,7 +22,7 @@ import time
 import typing
 
 from .. import _native as lib
-from ..results import Error
+from ..results import Error, check
 from .methods import Code
 from .values import Json
 
@@ -51,7 +50,7 @@ class Locks:
     handles of one process. A child of fork() shares them, and has to close() its copy."""
 
     def __init__(self, path: pathlib.Path) -> None:
-        self._fd = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+        self._fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
 
     def take(self, byte: int) -> bool:
         try:
@@ -94,7 +93,9 @@ class Election:
     workers.lock   the locks
     claim.json     rule 2: the latest code, and the replica and services that it has opened
     replica.json   the code of the replica when it was last ready, and copies of the stored schemas
-    machine.json   the name under which the replica was last started"""
+    machine.json   the name under which the replica was last started
+
+    The library creates the directory and these files, because it decides their modes."""
 
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
         self.directory = directory
@@ -105,10 +106,10 @@ class Election:
         self._settled_at = 0.0
         self._is_dedicated = is_dedicated
         self._announced: Json = None  # the schemas in replica.json, while we hold READY
-        directory.mkdir(0o700, parents=True, exist_ok=True)
         self._begin()
 
     def _begin(self) -> None:
+        check(*lib.make_directory(os.fsencode(self.directory)))
         self._locks = Locks(self.directory / "workers.lock")
         self._has_won = False
         self._own = byte_of_process(os.getpid())
@@ -264,18 +265,7 @@ class Election:
             return None
 
     def _write(self, name: str, value: Json) -> None:
-        """On a full disk, the file is overwritten in place, which needs no new space. A replica
-        must start even then, because only a running replica reports the disk."""
-        path, draft = self.directory / name, self.directory / f"{name}.new"
-        text = json.dumps(value).encode()
-        try:
-            draft.write_bytes(text)
-            draft.replace(path)
-        except OSError as error:
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not path.exists():
-                raise
-            with path.open("r+b") as file:
-                file.write(text.ljust(path.stat().st_size))
+        check(*lib.write_file(os.fsencode(self.directory), name, json.dumps(value)))
 
 
 def title_of(claim: Json) -> str:

@@ -181,13 +181,12 @@ def open_all(*services: type, **options: typing.Any) -> Services:
         launcher.served = set()
 
     hosted = [hosted_of(definition, services, options) for definition in definitions]
-    settings = settings_of([service.program for service in hosted], options)
+    settings = settings_of([service.program for service in hosted], options, is_dedicated)
     if is_dedicated and not settings.is_candidate:
         raise Error(
             f"the replica's name is missing. Select a replica of {settings.peers} with -n NAME",
             lib.ECONFIG,
         )
-    settings.is_dedicated = is_dedicated
     settings.waits = options["wait"] or is_dedicated
     settings.is_candidate &= is_dedicated or not process.is_in_pool()
     host = Host(hosted, settings)
@@ -331,7 +330,7 @@ def schedule_of(directory: str | None, seconds: int, keep: int) -> BackupSchedul
     return BackupSchedule(directory, seconds or BackupSchedule.every, keep or BackupSchedule.keep)
 
 
-def settings_of(programs: list[str], options: Options) -> Settings:
+def settings_of(programs: list[str], options: Options, is_dedicated: bool = False) -> Settings:
     """The defaults and the environment variables are in src/service/settings.c."""
     for program in programs:
         if not re.fullmatch(rf"[\w.-]{{1,{NAME_MAX}}}", program, flags=re.ASCII):
@@ -342,6 +341,7 @@ def settings_of(programs: list[str], options: Options) -> Settings:
                 "program={Jobs: 'OtherJobs'}"
             )
     given = {name: options[name] for name in ("name", "listen", "http", *OF_CLUSTER)}
+    given["is_dedicated"] = is_dedicated
     for name in "peers", "data_dir", "key_file", "http_token", "http_write_token":
         given[name] = os.fsencode(options[name]) if options[name] else None
     status, text, found = lib.find_settings(programs, not options["replica"], **given)
@@ -361,8 +361,8 @@ def settings_of(programs: list[str], options: Options) -> Settings:
         key_file=pathlib.Path(found["key_file"]) if found["key_file"] else None,
         directory=pathlib.Path(found["directory"]),
         is_managed=found["is_managed"],
-        is_candidate=options["replica"] and bool(found["name"] or found["is_managed"]),
-        is_dedicated=False,
+        is_candidate=not found["is_client"] and bool(found["name"] or found["is_managed"]),
+        is_dedicated=is_dedicated,
         options=of_replica | {"stop_snapshot_timeout": options["stop_snapshot_timeout"]},
         uses_socket=found["uses_socket"],
         asks_for_peers=found["asks_for_peers"],

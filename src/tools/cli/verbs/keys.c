@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "mesh/api/keys.h"
+#include "os/fs.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
 #include "tools/cli/output.h"
@@ -98,7 +99,7 @@ static int make(const struct zn_options *o, const char *name)
     struct zn_text out = {0};
     zn_keys_dir(o, dir);
     snprintf(path, sizeof path, "%s/%s.key", dir, name);
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+    if (zn_fs_mkdir(AT_FDCWD, dir) != 0 && errno != EEXIST)
         zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", dir, strerror(errno));
     check(o, zmqnet_key_new(path, key, &diag), &diag);
     if (o->json)

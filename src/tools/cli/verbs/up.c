@@ -32,6 +32,7 @@
 #include "base/units.h"
 #include "mesh/transport/limits.h"
 #include "os/clock.h"
+#include "os/volume.h"
 #include "tools/cli/command.h"
 #include "tools/cli/notify.h"
 #include "tools/cli/output.h"
@@ -361,7 +362,7 @@ static void prepare_children(struct up *u)
                         "--data: the path is too long (%zu bytes, but the limit is %d)",
                         strlen(o->data), (int)(ARG_MAX_BYTES - ZN_NAME_MAX - 16));
     /* The replicas make missing parents. */
-    if (o->data != NULL && mkdir(o->data, 0700) != 0 && errno != EEXIST && errno != ENOENT)
+    if (o->data != NULL && zn_volume_mkdir(o->data) != 0 && errno != EEXIST && errno != ENOENT)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "choose a directory that can be created",
                         "--data: %s: %s", o->data, strerror(errno));
     for (size_t i = 0; i < u->n; i++) {
