@@ -8,6 +8,7 @@ sources = {
   'fair_queue.c': [],
   'heap.c': [],
   'histogram.c': [],
+  'host_port.c': ['cold'],
   'id.c': [],
   'index.c': [],
   'key.c': [],

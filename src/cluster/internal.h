@@ -23,6 +23,7 @@
 #ifndef ZN_CLUSTER_INTERNAL_H
 #define ZN_CLUSTER_INTERNAL_H
 
+#include "base/host_port.h"
 #include "cluster/core/edit.h"
 #include "cluster/core/token.h"
 #include "cluster/directory.h"

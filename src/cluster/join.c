@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "log/calls/reads.h"
 #include "log/group/group.h"

@@ -4,6 +4,7 @@
 
 #include "base/abi.h"
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "disk/files/names.h"
 #include "mesh/peers/keyed.h"
@@ -165,23 +166,23 @@ static int reload_nothing(zmqnet_node *node, bool force, struct zmqnet_diag *dia
 
 static int read_listen(struct opening *o)
 {
-    const char *listen = o->node.listen;
-    union zn_address with_port[ZN_ADDRESSES_MAX], other[ZN_ADDRESSES_MAX];
-    char text[ZN_ADDRESS_TEXT_MAX];
-    if (!listen)
+    struct zn_host_port address;
+    if (!o->node.listen)
         return 0;
-    int n = zn_address_parse(listen, 1, with_port);
-    if (n == 0)
+    if (zn_host_port_read_option("listen", o->node.listen, ZN_HOST_LISTEN, &address, o->diag) != 0)
+        return o->diag->code;
+    o->listen_port = address.port;
+    /* "localhost" means several addresses, and a machine has one. */
+    union zn_address found[ZN_ADDRESSES_MAX];
+    const char *host = strcmp(address.host, "localhost") == 0 ? "127.0.0.1" : address.host;
+    if (zn_address_find(host, 1, true, found) == 0)
         return zn_error_set(o->diag, ZMQNET_EINVAL,
-                            "%.80s: not a numeric address. Set the option `listen` to an IP "
-                            "address of this machine, such as 0.0.0.0 or 0.0.0.0:3264",
-                            listen);
-    /* "localhost" may mean several addresses, and a machine has one. */
-    while (n > 1 && with_port[n - 1].any.sa_family != AF_INET)
-        n--;
-    if (zn_address_parse(listen, 0, other) > 0)
-        o->listen_port = ntohs(other->v4.sin_port);
-    const char *host = zn_address_text(&with_port[n - 1], text);
+                            "%.80s: not a valid IP address. Set the option `listen` to an "
+                            "IP address of this machine, such as 0.0.0.0 or 0.0.0.0:3264",
+                            o->node.listen);
+    /* The host is compared as text, so it is stored in the system's spelling. */
+    char text[ZN_ADDRESS_TEXT_MAX];
+    host = zn_address_text(found, text);
     bool has_brackets = host[0] == '[';
     snprintf(o->listen_host, sizeof o->listen_host, "%.*s",
              (int)(strrchr(host, ':') - host) - 2 * has_brackets, host + has_brackets);
@@ -203,12 +204,10 @@ static int read_options(struct opening *o)
                             "0-9 . _ -",
                             name, ZN_NAME_MAX);
     if (options->advertise && options->advertise[0]) {
-        if (!zn_host_port_parse(options->advertise, 1, &address))
-            return zn_error_set(o->diag, ZMQNET_EINVAL,
-                                "%.80s: other machines cannot dial this address. Set the option "
-                                "`advertise` to HOST or HOST:PORT",
-                                options->advertise);
-        snprintf(cluster->advertised, sizeof cluster->advertised, "%s", options->advertise);
+        if (zn_host_port_read_option("advertise", options->advertise, ZN_HOST_DIALLED, &address,
+                                     o->diag) != 0)
+            return o->diag->code;
+        zn_host_port_write(&address, cluster->advertised);
     }
     stpcpy(cluster->given_name, name);
     cluster->log_dir = zn_path_in(cluster->dir, ZN_MACHINE_LOGS);

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "mesh/peers/keyed.h"
 #include "mesh/transport/local.h"
@@ -240,12 +241,15 @@ int zmqnet_cluster_meet(const char *dir, const char *const *addresses, size_t ad
         refuse(&call, ZMQNET_EINVAL, "give 1 to 16 addresses");
     for (size_t i = 0; i < addresses_n && call.diag->code == 0; i++) {
         struct zn_host_port address;
-        if (addresses[i] && zn_host_port_parse(addresses[i], 1, &address))
-            zn_json_append(&list, json_string(addresses[i]));
-        else
-            zn_error_set(call.diag, ZMQNET_EINVAL,
-                         "\"%.80s\" is not an address. Use HOST or HOST:PORT",
-                         addresses[i] ? addresses[i] : "");
+        char text[ZN_ENDPOINT_MAX + 1];
+        const char *given = addresses[i] ? addresses[i] : "";
+        const char *problem = zn_host_port_read(given, ZN_HOST_DIALLED, &address);
+        if (problem) {
+            zn_error_set(call.diag, ZMQNET_EINVAL, "\"%.80s\" %s", given, problem);
+        } else {
+            zn_host_port_write(&address, text);
+            zn_json_append(&list, json_string(text));
+        }
     }
     zn_json_put(&call.request, "addresses", list);
     return ask_and_end(&call);

@@ -11,6 +11,7 @@
  * A machine or a client that has dialled a former key of ours may only fetch the document.
  */
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "mesh/loop/module.h"
 #include "mesh/wire/status_fields.h"

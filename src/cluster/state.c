@@ -4,8 +4,8 @@
 #include <errno.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "mesh/peers/keyed.h"
-#include "mesh/peers/parse.h"
 
 /* The file is written twice, because a machine that has lost its key must join again. The copy is
  * written first, so it is never older. */

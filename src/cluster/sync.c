@@ -12,6 +12,7 @@
 #include <errno.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "log/actor/actor.h"
 #include "mesh/loop/module.h"

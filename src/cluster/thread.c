@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "cluster/internal.h"
 #include "os/clock.h"
 #include "os/fs.h"

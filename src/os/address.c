@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "base/parse.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -31,24 +30,6 @@ uint64_t zn_address_owner(const union zn_address *a)
     if (network != 0)
         return network;
     return v4 >> 24 == IN_LOOPBACKNET ? v4 | 1ull << 63 : v4;
-}
-
-int zn_address_parse(const char *text, uint16_t port, union zn_address *out)
-{
-    char host[ZN_HOST_MAX + 1];
-    uint64_t number = port;
-    size_t n = strlen(text);
-    const char *colon = strrchr(text, ':');
-    if (colon && colon > text && (colon == strchr(text, ':') || colon[-1] == ']')) {
-        if (zn_parse_u64(colon + 1, 1, UINT16_MAX, &number) != 0)
-            return 0;
-        n = (size_t)(colon - text);
-    }
-    bool brackets = n > 2 && text[0] == '[' && text[n - 1] == ']';
-    if (number == 0 || n >= sizeof host)
-        return 0;
-    snprintf(host, sizeof host, "%.*s", (int)(brackets ? n - 2 : n), text + brackets);
-    return zn_address_find(host, (uint16_t)number, strcmp(host, "localhost") != 0, out);
 }
 
 const char *zn_address_text(const union zn_address *a, char *text)

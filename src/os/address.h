@@ -59,10 +59,6 @@ uint64_t zn_address_owner(const union zn_address *a);
  * ZN_ADDRESSES_MAX. If `numeric` is set, no name is looked up. Otherwise the call may block for a
  * long time. */
 int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_address *out);
-/* Like zn_address_find(), for "ADDRESS" or "ADDRESS:PORT", where ADDRESS is numeric or localhost.
- * An IPv6 address must be in brackets if a port follows. `port` is the default port; if it is 0,
- * the text must contain a port. */
-int zn_address_parse(const char *text, uint16_t port, union zn_address *out);
 /* Lists the addresses of this machine's interfaces that are up, except loopback and link-local
  * addresses. Returns their number, at most ZN_ADDRESSES_MAX. IPv4 comes first. */
 int zn_address_list_own(union zn_address *out);

@@ -14,6 +14,7 @@
  * which every log agrees with the document, and all machines outside of that set have answered.
  * A key may be written as a small number, so that the fuzzer can easily repeat and change keys.
  */
+#include "base/host_port.h"
 #include "documents.h"
 #include "fuzz.h"
 
@@ -22,7 +23,6 @@
 #include "base/le64.h"
 #include "cluster/core/edit.h"
 #include "cluster/core/token.h"
-#include "mesh/peers/parse.h"
 
 #define CHECKSUM_BYTES 4
 #define BASE64 sodium_base64_VARIANT_URLSAFE_NO_PADDING

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/core/document.h"
 
-#include "mesh/peers/parse.h"
+#include "base/host_port.h"
 
 /* A release refuses a document in a later format, because its edits would drop what it does not
  * know. */

@@ -4,7 +4,7 @@
 #include <stdarg.h>
 
 #include "base/errors.h"
-#include "mesh/peers/parse.h"
+#include "base/host_port.h"
 
 /* Removes the element at `index` from an array of `n` elements, and keeps the order. */
 #define ERASE(array, n, index)                                                                     \

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "base/le64.h"
-#include "mesh/peers/parse.h"
 
 #define FORMAT 1 /* the text then begins with "A", and so never looks like an option */
 #define HEAD_BYTES (1 + 8 + ZN_KEY_BYTES)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/host_port.h"
 #include "mesh/peers/parse.h"
 
 struct zn_contact zn_contact_from_peers(const zmqnet_peers *peers, int index)

@@ -10,5 +10,6 @@ sources = {
   'peers.c': [],
   'placement.c': [],
   'revoked.c': [],
+  'syntax.c': ['cold'],
   'zones.c': ['cold'],
 }

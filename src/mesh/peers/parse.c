@@ -3,29 +3,31 @@
  * Reads the values of a peers file from JSON, and checks all values.
  *
  * One run reports all errors: the reader skips a bad value and continues. Unknown keys are allowed,
- * because other programs use the same file, but each gets a warning: it may be a typo. A mesh
- * without keys is open, as that of the legacy program is.
+ * because other programs use the same file, but each gets a warning. A near miss of a known key is
+ * an error, because ignoring "Security" or "Key" would start a mesh without keys.
  */
 #include "mesh/peers/parse.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/host_port.h"
 #include "base/limits.h"
 #include "base/nearest.h"
 #include "base/parse.h"
 #include "mesh/peers/limits.h"
 #include "mesh/peers/peers.h"
 #include "mesh/peers/placement.h"
+#include "mesh/peers/syntax.h"
 
 #define PORT_MAX 65535
 #define MEMBERS_BY_DEFAULT 7 /* of the replicated log; more would only make it slower */
 #define CITE_BYTES_MAX 40
 #define SHARD_REPLICAS_BY_DEFAULT 3
+#define WHITE_SPACE " \t\r\n"
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 /* The keys of each kind of object. get() reads no others, so these lists cannot fall behind. Only
@@ -105,8 +107,9 @@ static void refuse(const struct reader *r, const char *key, const char *format, 
         other = misspelt(r, meant);
     }
     if (get(r, key))
-        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s", r->path, key,
-                           (int)cited, value, cited < n ? "..." : "", text);
+        zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0, "%s%s: %.*s%s %s%s", r->path, key,
+                           (int)cited, value, cited < n ? "..." : "", text,
+                           json_is_real(get(r, key)) ? ". A decimal point is not allowed" : "");
     else if (other)
         zn_diagnostics_add(r->diags, ZMQNET_ECONFIG, 0, 0,
                            "%s%s: missing, and the key \"%s\" is unknown. Did you mean \"%s\"?",
@@ -132,6 +135,9 @@ static void read_name(const struct reader *r, const char *key, char *out)
     const char *name = get_text(r, key);
     if (zn_name_valid(name))
         memcpy(out, name, strlen(name) + 1);
+    else if (name && *name &&
+             (strchr(WHITE_SPACE, *name) || strchr(WHITE_SPACE, name[strlen(name) - 1])))
+        refuse(r, key, "begins or ends with white space. Remove the white space");
     else
         refuse(r, key, "is not a name. Use 1 to %d characters from A-Z a-z 0-9 . _ -", ZN_NAME_MAX);
 }
@@ -174,70 +180,23 @@ static void check_owner(const struct reader *r, size_t i)
 
 /* ---- addresses ---- */
 
-bool zn_host_valid(const char *host)
+/* Reads the host, and the port unless the host stands alone. Returns the error, NULL: none. */
+static const char *read_host(const struct reader *r, const char *text, bool stands_alone,
+                             struct zn_peers_replica *replica)
 {
-    unsigned a[4];
-    char more;
-    if (host[strspn(host, "0123456789.")] == '\0')
-        return sscanf(host, "%3u.%3u.%3u.%3u%c", &a[0], &a[1], &a[2], &a[3], &more) == 4 &&
-               a[0] < 256 && a[1] < 256 && a[2] < 256 && a[3] < 256;
-    const char *allowed = strchr(host, ':') ? NAME_CHARACTERS ":%" : NAME_CHARACTERS;
-    return host[strspn(host, allowed)] == '\0';
-}
-
-/* `host` has n bytes. Returns the error, NULL: none. */
-static const char *keep_host(struct zn_peers_replica *replica, const char *host, size_t n)
-{
-    if (n > ZN_HOST_MAX)
-        return "contains a host name longer than 253 bytes. Use a shorter name";
-    memcpy(replica->host, host, n);
-    if (!zn_host_valid(replica->host))
-        return "does not contain a valid host. Use a host name or an IP address";
-    if (replica->host[strspn(replica->host, "0.:")] == '\0') /* 0.0.0.0, :: */
-        return "cannot be reached from other machines. Use the machine's own address here. To "
-               "listen on all interfaces, start the replica with the option `listen` set to "
-               "0.0.0.0";
+    struct zn_host_port address;
+    const char *wrong = zn_host_port_read(
+        text ? text : "", r->is_managed ? ZN_HOST_STORED : ZN_HOST_DIALLED, &address);
+    if (wrong)
+        return wrong;
+    if (stands_alone && address.port != 0)
+        return "contains a port. Put the port into \"port\", or use \"address\" for both";
+    if (!stands_alone && address.port == 0)
+        return "has no port. Use \"host:port\", or \"[::1]:3264\" for IPv6";
+    stpcpy(replica->host, address.host);
+    if (!stands_alone)
+        replica->shown.port = address.port;
     return NULL;
-}
-
-/* "host:port" or "[v6]:port" into the replica. Returns the error, NULL: none. */
-static const char *split_address(struct zn_peers_replica *replica, const char *address)
-{
-    const char *colon = address ? strrchr(address, ':') : NULL;
-    bool brackets = colon && address[0] == '[' && colon[-1] == ']';
-    uint64_t port;
-    if (!colon || colon == address || (!brackets && strchr(address, ':') != colon))
-        return "is not an address. Use \"host:port\", or \"[::1]:3264\" for IPv6";
-    if (zn_parse_u64(colon + 1, 1, PORT_MAX, &port) != 0)
-        return "does not contain a valid port. Put a number from 1 to 65535 after the colon";
-    replica->shown.port = (uint16_t)port;
-    size_t host_bytes = (size_t)(colon - address);
-    if (brackets)
-        return keep_host(replica, address + 1, host_bytes - 2);
-    return keep_host(replica, address, host_bytes);
-}
-
-bool zn_host_port_parse(const char *text, uint16_t port, struct zn_host_port *out)
-{
-    struct zn_peers_replica replica = {.shown.port = port};
-    size_t n = strlen(text);
-    bool has_brackets = n > 2 && text[0] == '[' && text[n - 1] == ']';
-    bool has_port = text[0] == '[' ? !has_brackets : strchr(text, ':') == strrchr(text, ':');
-    if (port == 0 || (has_port && strchr(text, ':'))) {
-        if (split_address(&replica, text))
-            return false;
-    } else if (keep_host(&replica, text + has_brackets, has_brackets ? n - 2 : n)) {
-        return false;
-    }
-    stpcpy(out->host, replica.host);
-    out->port = replica.shown.port;
-    return true;
-}
-
-void zn_host_port_write(const struct zn_host_port *address, char text[ZN_ENDPOINT_MAX + 1])
-{
-    snprintf(text, ZN_ENDPOINT_MAX + 1, strchr(address->host, ':') ? "[%s]:%u" : "%s:%u",
-             address->host, (unsigned)address->port);
 }
 
 /* "address", or else "ipaddr" and "port". */
@@ -253,11 +212,7 @@ static void read_address(const struct reader *r, struct zn_peers_replica *replic
     else if (!has_port && ipaddr)
         refuse(r, "port", ". Add a port (1..65535)");
     replica->shown.port = (uint16_t)port;
-    const char *wrong;
-    if (ipaddr)
-        wrong = keep_host(replica, ipaddr, strlen(ipaddr));
-    else
-        wrong = split_address(replica, get_text(r, "address"));
+    const char *wrong = read_host(r, get_text(r, key), ipaddr != NULL, replica);
     if (wrong)
         refuse(r, key, "%s", wrong);
     else if (has_port && port != replica->shown.port)
@@ -488,30 +443,54 @@ static void suggest_key(const char *const *known, const char *key, char *out, si
     }
 }
 
-/* `others_n` more objects of the same list have this key. */
-static void warn_of_key(struct zn_diagnostics *diags, const char *path, const char *key,
-                        const char *const *known, size_t others_n)
+/* Returns the known key for which an unknown key is almost certainly a mistake, or nullptr. */
+static const char *find_near_miss(const char *const *known, const char *key)
+{
+    if (known == info_keys) /* no value of "info" has any effect */
+        return nullptr;
+    /* Other plurals, such as "zones", belong to other programs. But "key" may be a list. */
+    if (strcasecmp(key, "keys") == 0 && is_known(known, "key"))
+        return "key";
+    for (; *known; known++)
+        if (zn_word_is_near_miss(key, *known))
+            return *known;
+    return nullptr;
+}
+
+enum key_pass { NEAR_MISSES, OTHER_KEYS };
+
+/* `others_n` more objects of the same list have this unknown key. */
+static void report_key(struct zn_diagnostics *diags, enum key_pass pass, const char *path,
+                       const char *key, const char *const *known, size_t others_n)
 {
     char suggestion[128];
     char others[64] = "";
     size_t n = strlen(key);
     size_t cited = n > CITE_BYTES_MAX ? zn_utf8_prefix(key, CITE_BYTES_MAX) : n;
-    suggest_key(known, key, suggestion, sizeof suggestion);
+    const char *meant = find_near_miss(known, key);
     if (others_n > 0)
         snprintf(others, sizeof others, " here and in %zu more of the list's entries", others_n);
-    zn_diagnostics_add(diags, 0, 0, 0, "%s%.*s%s: unknown key, ignored%s. %s", path, (int)cited,
-                       key, cited < n ? "..." : "", others, suggestion);
+    if (pass == NEAR_MISSES && meant) {
+        zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0,
+                           "%s%.*s%s: unknown key%s. Did you mean \"%s\"? Correct the key, or "
+                           "remove it",
+                           path, (int)cited, key, cited < n ? "..." : "", others, meant);
+    } else if (pass == OTHER_KEYS && !meant) {
+        suggest_key(known, key, suggestion, sizeof suggestion);
+        zn_diagnostics_add(diags, 0, 0, 0, "%s%.*s%s: unknown key, ignored%s. %s", path, (int)cited,
+                           key, cited < n ? "..." : "", others, suggestion);
+    }
 }
 
-static void check_object_keys(struct zn_diagnostics *diags, const char *path, const json_t *object,
-                              const char *const *known)
+static void check_object_keys(struct zn_diagnostics *diags, enum key_pass pass, const char *path,
+                              const json_t *object, const char *const *known)
 {
     const char *key;
     json_t *value;
     json_object_foreach((json_t *)object, key, value)
     {
         if (!is_known(known, key))
-            warn_of_key(diags, path, key, known, 0);
+            report_key(diags, pass, path, key, known, 0);
     }
 }
 
@@ -525,8 +504,8 @@ static size_t count_key(const json_t *list, size_t first, size_t end, const char
 }
 
 /* Another program's key is usually in each of the n objects, and gets one warning. */
-static void check_list_keys(const struct reader *root, const char *name, size_t n,
-                            const char *const *known)
+static void check_list_keys(const struct reader *root, enum key_pass pass, const char *name,
+                            size_t n, const char *const *known)
 {
     const json_t *list = get(root, name);
     for (size_t i = 0; i < n; i++) {
@@ -537,19 +516,18 @@ static void check_list_keys(const struct reader *root, const char *name, size_t 
         json_object_foreach(json_array_get(list, i), key, value)
         {
             if (!is_known(known, key) && count_key(list, 0, i, key) == 0)
-                warn_of_key(root->diags, path, key, known, count_key(list, i + 1, n, key));
+                report_key(root->diags, pass, path, key, known, count_key(list, i + 1, n, key));
         }
     }
 }
 
-/* After all errors, which these warnings must not crowd out of the caller's array. */
-static void check_keys(const struct reader *root)
+static void check_keys(const struct reader *root, enum key_pass pass)
 {
-    check_object_keys(root->diags, "", root->object, root_keys);
-    check_list_keys(root, "replicas", root->peers->n, replica_keys);
-    check_list_keys(root, "clients", root->peers->clients_n, client_keys);
-    check_list_keys(root, "logs", root->peers->logs_n, log_keys);
-    check_object_keys(root->diags, "info.", get(root, "info"), info_keys);
+    check_object_keys(root->diags, pass, "", root->object, root_keys);
+    check_list_keys(root, pass, "replicas", root->peers->n, replica_keys);
+    check_list_keys(root, pass, "clients", root->peers->clients_n, client_keys);
+    check_list_keys(root, pass, "logs", root->peers->logs_n, log_keys);
+    check_object_keys(root->diags, pass, "info.", get(root, "info"), info_keys);
 }
 
 /* ---- the top level ---- */
@@ -604,7 +582,9 @@ static void read_security(const struct reader *r)
 static void check_number(const struct reader *r)
 {
     const json_t *number = json_object_get(get(r, "info"), "num_replicas");
-    if (number && json_integer_value(number) != (json_int_t)r->peers->n)
+    if (number && !json_is_integer(number))
+        zn_diagnostics_add(r->diags, 0, 0, 0, "info.num_replicas: not an integer, ignored");
+    else if (number && json_integer_value(number) != (json_int_t)r->peers->n)
         zn_diagnostics_add(
             r->diags, 0, 0, 0,
             "info.num_replicas: %" JSON_INTEGER_FORMAT
@@ -624,13 +604,10 @@ int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *di
     /* Jansson sets no text for most allocations that fail. */
     if (e.text[0] == '\0' || json_error_code(&e) == json_error_out_of_memory)
         return ZMQNET_ENOMEM;
+    const char *cause = zn_syntax_cause(text + skipped, text_bytes - skipped, &e);
     /* At the end of a file that ends with a newline jansson's column is 0. */
-    bool is_empty = true;
-    for (size_t i = skipped; i < text_bytes; i++)
-        is_empty = is_empty && isspace((unsigned char)text[i]);
     zn_diagnostics_add(diags, ZMQNET_ECONFIG, e.line, e.column > 0 ? e.column : 1, "%s",
-                       is_empty ? "the file is empty. It must contain {\"replicas\": [...]}"
-                                : e.text);
+                       cause ? cause : e.text);
     return ZMQNET_ECONFIG;
 }
 
@@ -661,7 +638,9 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
     if (managed && !zn_managed_read(managed, peers))
         zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0,
                            ZN_MANAGED_MEMBER ": damaged. Use the file as the cluster wrote it");
-    check_keys(&r);
+    check_keys(&r, NEAR_MISSES);
+    /* After all errors, which these warnings must not crowd out of the caller's array. */
+    check_keys(&r, OTHER_KEYS);
     json_decref(root);
     return diags->errors_n > 0 ? ZMQNET_ECONFIG : 0;
 }

@@ -19,18 +19,5 @@ int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
 
 /* Is this a valid name for a replica, a client or a mesh? */
 bool zn_name_valid(const char *name);
-/* Returns whether `host` is a host name, an IPv4 address, or an IPv6 address with or without a
- * zone. A text that contains colons is treated as IPv6. */
-bool zn_host_valid(const char *host);
-
-struct zn_host_port {
-    char host[ZN_HOST_MAX + 1];
-    uint16_t port;
-};
-
-/* Parses an address that other machines can dial: "HOST:PORT" or "[V6]:PORT". If `port` is not 0,
- * the text may omit the port. Returns false if the address is invalid. */
-bool zn_host_port_parse(const char *text, uint16_t port, struct zn_host_port *out);
-void zn_host_port_write(const struct zn_host_port *address, char text[ZN_ENDPOINT_MAX + 1]);
 
 #endif

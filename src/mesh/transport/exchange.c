@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/host_port.h"
 #include "mesh/curve/curve.h"
 #include "mesh/peers/managed.h"
-#include "mesh/peers/parse.h"
 #include "mesh/wire/codec.h"
 #include "os/clock.h"
 #include "os/local_socket.h"

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
 #include "mesh/transport/limits.h"
@@ -21,17 +22,27 @@
 
 /* Other replicas connect to the host in the peers file. A name may mean another address on this
  * machine than elsewhere, so for a name the replica listens on all addresses. */
-static int choose(const struct zn_transport *t, const struct zmqnet_replica *self,
-                  union zn_address out[ZN_ADDRESSES_MAX])
+static int find_default(const struct zmqnet_replica *self, union zn_address out[ZN_ADDRESSES_MAX])
 {
     bool local = strcmp(self->host, "localhost") == 0;
-    if (t->config.listen)
-        return zn_address_parse(t->config.listen, self->port, out);
     int n = zn_address_find(self->host, self->port, !local, out);
     if (n == 0)
         n = zn_address_find("0.0.0.0", self->port, true, out) +
             zn_address_find("::", self->port, true, out + 1);
     return n;
+}
+
+/* Returns the number of addresses, or ZMQNET_EINVAL. */
+static int choose(const char *listen, const struct zmqnet_replica *self,
+                  union zn_address out[ZN_ADDRESSES_MAX], struct zmqnet_diag *diag)
+{
+    struct zn_host_port given;
+    if (!listen)
+        return find_default(self, out);
+    if (zn_host_port_read_option("listen", listen, ZN_HOST_LISTEN, &given, diag) != 0)
+        return ZMQNET_EINVAL;
+    return zn_address_find(given.host, given.port != 0 ? given.port : self->port,
+                           strcmp(given.host, "localhost") != 0, out);
 }
 
 /* ---- listening ---- */
@@ -108,12 +119,14 @@ int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
                      struct zmqnet_diag *diag)
 {
     union zn_address at[ZN_ADDRESSES_MAX + 1];
-    int n = choose(t, self, at);
+    int n = choose(t->config.listen, self, at, diag);
     int error = 0;
     int bad = 0;
+    if (n < 0)
+        return n;
     if (n == 0)
         return zn_error_set(diag, ZMQNET_EINVAL,
-                            "%.80s: not a numeric address. Set the option `listen` to an IP "
+                            "%.80s: not a valid IP address. Set the option `listen` to an IP "
                             "address of this machine, such as 0.0.0.0 or 0.0.0.0:3264",
                             t->config.listen ? t->config.listen : self->endpoint);
     for (int i = 0; i < n && t->next.n < ZN_LISTENERS_MAX; i++) {

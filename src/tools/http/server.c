@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "base/parse.h"
 #include "base/scale.h"
 #include "base/units.h"
@@ -333,13 +334,16 @@ static int read_token(const char *path, char token[ZN_HTTP_TOKEN_MAX + 1], struc
 static int listen_at(struct zmqnet_http *h, const char *address, struct zmqnet_diag *diag)
 {
     union zn_address found[ZN_ADDRESSES_MAX];
-    int n = zn_address_parse(address, 0, found);
+    struct zn_host_port given;
     int yes = 1;
-    if (n == 0)
+    const char *problem = zn_host_port_read(address, ZN_HOST_HTTP, &given);
+    if (problem != nullptr)
         return zn_error_set(diag, ZMQNET_EINVAL,
-                            "%s is not a valid HTTP address. Use ADDRESS:PORT with an IP address "
-                            "or localhost, such as localhost:8080",
-                            address);
+                            "the HTTP address %.80s %s. A valid example is localhost:8080", address,
+                            problem);
+    int n = zn_address_find(given.host, given.port, strcmp(given.host, "localhost") != 0, found);
+    if (n == 0)
+        return zn_error_set(diag, ZMQNET_EADDR, "%s: not a valid IP address", address);
     while (n > 1 && found[n - 1].any.sa_family != AF_INET)
         n--;
     const union zn_address *at = &found[n - 1];

@@ -46,7 +46,7 @@ BAD = {
     ),
     "no replicas": (changed(("replicas",)), ["replicas", "missing"]),
     "truncated": (json.dumps(GOOD, indent=2)[:200], [":11:17:", "premature end of input"]),
-    "not UTF-8": (b'{"replicas": [{"name": "al\xffpha"}]}', ["unable to decode byte 0xff"]),
+    "not UTF-8": (b'{"replicas": [{"name": "al\xffpha"}]}', ["not valid UTF-8"]),
 }
 
 
@@ -157,10 +157,9 @@ def test_a_good_file_is_accepted(tmp_path, content):
 @pytest.mark.parametrize(
     "path, hint",
     [
-        (("replicas", 2, "Log"), 'Did you mean "log"?'),
+        (("replicas", 2, "zones"), 'Did you mean "zone"?'),
         (("replicas", 2, "role"), "The known keys are name, address, "),
         (("replicas", 2, "may"), ""),  # is known elsewhere
-        (("client",), 'Did you mean "clients"?'),
     ],
 )
 def test_unknown_key_is_warned_of(tmp_path, path, hint):
@@ -189,12 +188,12 @@ def test_a_near_miss_of_a_variable_is_an_error():
 
 def test_start_warns_of_typos():
     with Mesh(1, run=0) as mesh:
-        mesh.edit_peers(lambda file: file["replicas"][0].update(Lead="first"))
+        mesh.edit_peers(lambda file: file["replicas"][0].update(leader="first"))
         alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_PORT": "1"})
         mesh.adopt("alpha", alpha)
         mesh.wait_ready("alpha")  # the warnings come before it handles SIGTERM
         wait_until(
-            lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_PORT"),
+            lambda: alpha.err.matching("leader: unknown key") and alpha.err.matching("ZMQNET_PORT"),
             10,
             "both warnings",
         )

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/errors.h"
+#include "base/host_port.h"
 #include "base/limits.h"
 #include "base/parse.h"
 #include "cluster/directory.h"
@@ -298,7 +299,12 @@ static int open_http(struct server *s, struct zmqnet_diag *diag)
         rc = zmqnet_http_admit_writers(s->http, s->o->http_write_token, &why);
     if (rc != 0)
         return zn_error_set(diag, rc, "--http: %s", why.text);
-    snprintf(text, sizeof text, "url=http://%s/", s->o->http);
+    struct zn_host_port address;
+    char bare[ZN_ENDPOINT_MAX + 1];
+    const char *problem = zn_host_port_read(s->o->http, ZN_HOST_HTTP, &address);
+    assert(problem == nullptr); /* the server has accepted the address */
+    zn_host_port_write(&address, bare);
+    snprintf(text, sizeof text, "url=http://%s/", bare);
     log_event(s, ZMQNET_LEVEL_INFO, "http.ready", text);
     return 0;
 }

@@ -27,8 +27,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "base/limits.h"
-#include "base/parse.h"
 #include "base/units.h"
 #include "mesh/transport/limits.h"
 #include "os/clock.h"
@@ -351,10 +351,13 @@ static bool run_once(struct up *u)
 static void prepare_children(struct up *u)
 {
     const struct zn_options *o = u->o;
-    const char *colon = o->http != NULL ? strrchr(o->http, ':') : NULL;
-    uint64_t port = 0;
+    struct zn_host_port http = {};
+    const char *problem = o->http ? zn_host_port_read(o->http, ZN_HOST_HTTP, &http) : nullptr;
     u->n = zmqnet_peers_count(u->peers);
-    if (o->http != NULL && (colon == NULL || zn_parse_u64(colon + 1, 1, 65536 - u->n, &port) != 0))
+    if (problem != nullptr)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "a valid example is localhost:8080", "--http: %s %s",
+                        o->http, problem);
+    if (http.port > 65536 - u->n)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "use ADDRESS:PORT, such as localhost:8080",
                         "--http: %s must end with a port from 1 to %zu", o->http, 65536 - u->n);
     if (o->data != NULL && strlen(o->data) + ZN_NAME_MAX + 16 > ARG_MAX_BYTES)
@@ -373,9 +376,12 @@ static void prepare_children(struct up *u)
         snprintf(c->label, sizeof c->label, "%-*s | ", zn_command_names_width(u->peers), c->name);
         if (o->data != NULL)
             snprintf(c->data, sizeof c->data, "--data=%s/%s", o->data, c->name);
-        if (o->http != NULL)
-            snprintf(c->http, sizeof c->http, "--http=%.*s:%zu", (int)(colon - o->http), o->http,
-                     (size_t)port + i);
+        if (o->http != NULL) {
+            char address[ZN_ENDPOINT_MAX + 1];
+            zn_host_port_write(&http, address);
+            snprintf(c->http, sizeof c->http, "--http=%s", address);
+            http.port++;
+        }
     }
 }
 

@@ -2,8 +2,8 @@
 /* What the peers file of a managed cluster adds, and the addresses that its machines exchange. */
 #include "unit.h"
 
+#include "base/host_port.h"
 #include "mesh/peers/json.h"
-#include "mesh/peers/parse.h"
 #include "mesh/peers/peers.h"
 
 /* ---- addresses ---- */

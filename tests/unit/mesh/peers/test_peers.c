@@ -211,7 +211,8 @@ static const struct row rows[] = {
     {R("{\"pid\": -1, \"name\": \"a\", \"address\": \"h:1\"}"),
      {"replicas[0].pid: -1 is not a valid peer id. Use a non-negative integer, without quotes"}},
     {R("{\"pid\": 1.5, \"name\": \"a\", \"address\": \"h:1\"}"),
-     {"replicas[0].pid: 1.5 is not a valid peer id. Use a non-negative integer, without quotes"}},
+     {"replicas[0].pid: 1.5 is not a valid peer id. Use a non-negative integer, without quotes. A "
+      "decimal point is not allowed"}},
     {R(ALPHA ", {\"pid\": 1, \"name\": \"b\", \"address\": \"h:1\"}"),
      {"replicas[1].pid: 1 is also the pid of replicas[0]. Each pid must be unique"}},
 
@@ -244,7 +245,7 @@ static const struct row rows[] = {
     {R(BRAVO("\"address\": 1, \"ipaddr\": true, \"host\": {}")),
      {"replicas[0].address: 1 is not an address. Use \"host:port\", or \"[::1]:3264\" for IPv6"}},
     {R(BRAVO("\"address\": \"h\"")),
-     {"replicas[0].address: \"h\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
+     {"replicas[0].address: \"h\" has no port. Use \"host:port\", or \"[::1]:3264\" for "
       "IPv6"}},
     {R(BRAVO("\"address\": \"\"")),
      {"replicas[0].address: \"\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
@@ -253,8 +254,9 @@ static const struct row rows[] = {
      {"replicas[0].address: \"h:\" does not contain a valid port. Put a number from 1 to 65535 "
       "after the colon"}},
     {R(BRAVO("\"address\": \":1\"")),
-     {"replicas[0].address: \":1\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
-      "IPv6"}},
+     {"replicas[0].address: \":1\" cannot be reached from other machines. Use the machine's own "
+      "address here. To listen on all interfaces, start the replica with the option `listen` set "
+      "to 0.0.0.0"}},
     {R(BRAVO("\"address\": \"h:65536\"")),
      {"replicas[0].address: \"h:65536\" does not contain a valid port. Put a number from 1 to "
       "65535 after the colon"}},
@@ -275,14 +277,12 @@ static const struct row rows[] = {
     {R(BRAVO("\"address\": \"h h:1\"")),
      {"replicas[0].address: \"h h:1\" does not contain a valid host. Use a host name or an IP "
       "address"}},
-    {R(BRAVO("\"address\": \"tcp://h:1\"")),
-     {"replicas[0].address: \"tcp://h:1\" is not an address. Use \"host:port\", or \"[::1]:3264\" "
-      "for IPv6"}},
+    {R(BRAVO("\"address\": \"tcp://h:1\"")), {0}},
     {R(BRAVO("\"address\": \"::1:1\"")),
-     {"replicas[0].address: \"::1:1\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
+     {"replicas[0].address: \"::1:1\" has no port. Use \"host:port\", or \"[::1]:3264\" for "
       "IPv6"}},
     {R(BRAVO("\"address\": \"[::1]\"")),
-     {"replicas[0].address: \"[::1]\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
+     {"replicas[0].address: \"[::1]\" has no port. Use \"host:port\", or \"[::1]:3264\" for "
       "IPv6"}},
     {R(BRAVO("\"address\": \"[::1:1\"")),
      {"replicas[0].address: \"[::1:1\" is not an address. Use \"host:port\", or \"[::1]:3264\" for "
@@ -300,15 +300,18 @@ static const struct row rows[] = {
      {"replicas[1].ipaddr: \"localhost\" is also the address of replicas[0]. Each address must be "
       "unique"}},
 
+    {"{\"info\": {\"num_replicas\": \"1\"}, \"replicas\": [" ALPHA "]}",
+     {"warning: info.num_replicas: not an integer, ignored"}},
+
     /* unknown keys */
     {R(BRAVO("\"address\": \"h:1\", \"LOG\": \"witness\"")),
-     {"warning: replicas[0].LOG: unknown key, ignored. Did you mean \"log\"?"}},
+     {"replicas[0].LOG: unknown key. Did you mean \"log\"? Correct the key, or remove it"}},
     {R(ALPHA ", " BRAVO("\"address\": \"h:1\", \"laed\": 1") ", {\"name\": \"c\", \"address\": "
                                                              "\"h:2\", \"laed\": 1}"),
-     {"warning: replicas[1].laed: unknown key, ignored here and in 1 more of the list's entries. "
-      "Did you mean \"lead\"?"}},
+     {"replicas[1].laed: unknown key here and in 1 more of the list's entries. "
+      "Did you mean \"lead\"? Correct the key, or remove it"}},
     {"{\"securty\": 1, \"info\": {\"a\\nb\": 1}, \"replicas\": [" ALPHA "]}",
-     {"warning: securty: unknown key, ignored. Did you mean \"security\"?",
+     {"securty: unknown key. Did you mean \"security\"? Correct the key, or remove it",
       "warning: info.a?b: unknown key, ignored. The known keys are num_replicas, updated"}},
 
     /* all at once */
@@ -317,12 +320,15 @@ static const struct row rows[] = {
 
     /* the syntax */
     {"{\n  \"replicas\": [\n    {\"name\": \"alpha\" \"pid\": 1}\n  ]\n}",
-     {"3:26: '}' expected near '\"pid\"'"}},
-    {"{'a': 1}", {"1:2: string or '}' expected near '''"}},
-    {"// peers\n{}", {"1:1: invalid token near '/'"}},
-    {"[\"a\tb\"]", {"1:3: control character 0x9 near '\"a'"}},
-    {"{\"replicas\": [\n", {"2:1: ']' expected near end of file"}},
-    {"{\"a\":\n\"\xff\"}", {"2:1: unable to decode byte 0xff near '\"'"}},
+     {"3:26: a comma is missing. Add one after the previous value"}},
+    {"{'a': 1}", {"1:2: JSON does not allow single quotes. Use double quotes (\")"}},
+    {"// peers\n{}", {"1:1: JSON does not allow comments. Remove the comment"}},
+    {"[\"a\tb\"]",
+     {"1:3: this string has no closing double quote (\"), or contains a tab or a single backslash. "
+      "Correct the string"}},
+    {"{\"replicas\": [\n",
+     {"2:1: premature end of input. Add the missing closing bracket, or copy the file again"}},
+    {"{\"a\":\n\"\xff\"}", {"2:1: the file is not valid UTF-8. Save it as UTF-8"}},
 };
 
 static void describe(const struct zmqnet_diag *diag, char *out, size_t room)
