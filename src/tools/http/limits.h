@@ -12,8 +12,8 @@
  * response. */
 #define ZN_HTTP_HEAD_BYTES (32u << 10)
 /* The length of a token. */
-constexpr int ZN_HTTP_TOKEN_MIN = 16;
-constexpr int ZN_HTTP_TOKEN_MAX = 256;
+#define ZN_HTTP_TOKEN_MIN 16
+#define ZN_HTTP_TOKEN_MAX 256
 /* The maximum number of query arguments in a request. */
 #define ZN_HTTP_ARGUMENTS_MAX 16
 /* The maximum total size of the bodies of all open requests. */

@@ -168,6 +168,7 @@ ROWS = {
     "warnings of an export or a SQL query": "ZN_EXPORT_WARNINGS_MAX",
     "digits on each side of the point in a sum": "ZN_SUM_DIGITS_MAX",
     "HTTP connections": "ZN_HTTP_CONNECTIONS_MAX",
+    "a token for HTTP": "ZN_HTTP_TOKEN_MIN, ZN_HTTP_TOKEN_MAX",
     "bodies of all pending HTTP requests": "ZN_HTTP_BODIES_MAX B",
     "metrics that the program adds": "ZN_HTTP_NUMBERS_MAX",
     "text of the program's metrics with labels": "ZN_HTTP_METRICS_BYTES_MAX B",
