@@ -25,7 +25,11 @@ static atomic_int flags_end; /* no descriptor from here on has had the flag */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* also held during fork() */
 static thread_local volatile sig_atomic_t lock_depth;
 static struct zn_clofork_port *ports;
-static atomic_int delays_n; /* grows only under the lock */
+/* The calls that delay fork(). A fork() that has waited in vain starts a new round, so that a call
+ * that hangs does not delay every later fork() too. Protected by the lock. */
+static int delays_n;
+static unsigned delay_round;
+static thread_local unsigned own_round;
 
 static atomic_uint generation = 1;
 /* The arguments of zn_fork_keeping(), while this thread is in it. */
@@ -59,11 +63,17 @@ void zn_fork_unlock(void)
 void zn_fork_delay(void)
 {
     zn_fork_lock();
-    atomic_fetch_add(&delays_n, 1);
+    delays_n++;
+    own_round = delay_round;
     zn_fork_unlock();
 }
 
-void zn_fork_resume(void) { atomic_fetch_sub(&delays_n, 1); }
+void zn_fork_resume(void)
+{
+    zn_fork_lock();
+    delays_n -= own_round == delay_round;
+    zn_fork_unlock();
+}
 
 /* ---- flags ---- */
 
@@ -186,11 +196,13 @@ static void close_if_at_port(int fd, void *first_port)
 static void before_fork(void)
 {
     zn_fork_lock();
-    for (int ms = 0; ms < ZN_FORK_WAIT_MS && atomic_load(&delays_n) > 0; ms++) {
+    for (int ms = 0; ms < ZN_FORK_WAIT_MS && delays_n > 0; ms++) {
         zn_fork_unlock();
         poll(NULL, 0, 1);
         zn_fork_lock();
     }
+    delays_n = 0;
+    delay_round++;
 }
 
 static bool is_kept(int fd)
@@ -214,7 +226,6 @@ static void after_fork_in_child(void)
     if (ports)
         zn_fd_for_each(close_if_at_port, ports);
     ports = NULL;
-    atomic_store(&delays_n, 0);
     atomic_fetch_add(&generation, 1);
     zn_fork_unlock();
 }

@@ -42,8 +42,9 @@ void zn_clofork_port_remove(struct zn_clofork_port *port);
 void zn_fork_lock(void);
 void zn_fork_unlock(void);
 /* This pair replaces zn_fork_lock() and zn_fork_unlock() around calls that may wait for a disk. It
- * delays only fork(), and for at most ZN_FORK_WAIT_MS. That is enough because, while such a call
- * hangs, the descriptor does not exist yet, or no longer exists. Both functions preserve errno. */
+ * delays only the next fork(), and for at most ZN_FORK_WAIT_MS. That is enough because, while such
+ * a call hangs, the descriptor does not exist yet, or no longer exists. Both functions preserve
+ * errno. */
 void zn_fork_delay(void);
 void zn_fork_resume(void);
 

@@ -3,11 +3,13 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "os/fork.h"
 #include "os/fs.h"
+#include "os/limits.h"
 #include "os/poller.h"
 #include "os/socket.h"
 
@@ -92,6 +94,40 @@ TEST(a_disk_that_hangs_stops_neither_sockets_nor_fork)
     assert_int_equal(count_in_child(), count_open() - 1);
     zn_socket_close(fd);
     zn_fork_resume();
+}
+
+static void *hang_in_call(void *barrier)
+{
+    zn_fork_delay();
+    pthread_barrier_wait(barrier);
+    pthread_barrier_wait(barrier);
+    zn_fork_resume();
+    return nullptr;
+}
+
+/* fork() pauses with poll(), so this counts its pauses instead of measuring them. */
+static long sleeps_in_fork(void)
+{
+    struct rusage before, after;
+    getrusage(RUSAGE_THREAD, &before);
+    (void)count_in_child();
+    getrusage(RUSAGE_THREAD, &after);
+    return after.ru_nvcsw - before.ru_nvcsw;
+}
+
+TEST(a_call_that_hangs_delays_only_one_fork)
+{
+    pthread_barrier_t barrier;
+    pthread_t thread;
+    pthread_barrier_init(&barrier, nullptr, 2);
+    assert_int_equal(pthread_create(&thread, nullptr, hang_in_call, &barrier), 0);
+    pthread_barrier_wait(&barrier);
+    (void)sleeps_in_fork();
+    long sleeps_n = sleeps_in_fork();
+    pthread_barrier_wait(&barrier);
+    pthread_join(thread, nullptr);
+    pthread_barrier_destroy(&barrier);
+    assert_true(sleeps_n < ZN_FORK_WAIT_MS / 2);
 }
 
 TEST(a_port_covers_the_listener_and_what_it_has_accepted)
