@@ -273,3 +273,37 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} is slowing down writes so that a lagging follower can catch up
+
+      # The replica has already waited for retries, or for a backup that is late.
+      - alert: ZmqnetBackupOverdue
+        expr: zmqnet_log_backup_overdue == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The scheduled backups of {{ $labels.instance }} fail or are stuck. For the reason, run
+            zmqnet status
+
+  # These rules cover every problem of the health report, including those without a rule above.
+  # Each replica reports on the whole installation, so one alert stands for all of them.
+  - name: zmqnet-health
+    rules:
+      # An election or a migration also stops writes, but needs nobody.
+      - alert: ZmqnetUnavailable
+        expr: >-
+          max without (instance, verdict)
+          (zmqnet_health{verdict="unavailable"} == 1 and ignoring (verdict) zmqnet_health_needs_person == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Writes fail, and will not resume until somebody acts. Run zmqnet status"
+
+      - alert: ZmqnetNeedsPerson
+        expr: max without (instance) (zmqnet_health_needs_person) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The health report has a problem that needs a person. Run zmqnet status"

@@ -104,6 +104,24 @@ CASES = {
         [11, 29],
         30,
     ),
+    "ZmqnetBackupOverdue": ({"zmqnet_log_backup_overdue": "0 1 0 1x5"}, [1, 7], 8),
+    "ZmqnetUnavailable": (
+        {
+            'zmqnet_health{instance="a",verdict="degraded"}': "0 0 0 1 1 0 0",
+            'zmqnet_health{instance="a",verdict="unavailable"}': "1 1 1 0 0 1 1",
+            'zmqnet_health_needs_person{instance="a"}': "0 0 0 1 1 1 1",
+        },
+        [2, 4, 5],
+        6,
+    ),
+    "ZmqnetNeedsPerson": (
+        {
+            'zmqnet_health_needs_person{instance="a"}': "0 1 0 1x5",
+            'zmqnet_health_needs_person{instance="b"}': "0x8",
+        },
+        [1, 7],
+        8,
+    ),
 }
 
 
@@ -199,13 +217,16 @@ def test_real_replicas_raise_alerts_only_after_failures(tmp_path):
             assert set(re.findall(r"\bzmqnet_(?!service_)\w+", rule["expr"])) <= exported, rule
 
         for name in log.names:
-            expect_once(name, [], log_ready=1, log_one_disk=0, replicas_reached=5)
+            expect_once(
+                name, [], log_ready=1, log_one_disk=0, replicas_reached=5, health_needs_person=0
+            )
 
         log.lose("bravo")
         wait_until(lambda: log.append("two").code == 0, 30, "alpha goes on with the witness")
         expect_once(
             "alpha",
-            ["ZmqnetReplicaDown", "ZmqnetOneDisk"],
+            ["ZmqnetReplicaDown", "ZmqnetOneDisk", "ZmqnetNeedsPerson"],
+            health_needs_person=1,
             log_ready=1,
             log_one_disk=1,
             replicas_reached=4,
@@ -216,7 +237,9 @@ def test_real_replicas_raise_alerts_only_after_failures(tmp_path):
         log.lose("charlie")
         expect_once(
             "delta",
-            ["ZmqnetReplicaDown", "ZmqnetNoMajority", "ZmqnetNoLeader", "ZmqnetReplicaNotReady"],
+            ["ZmqnetReplicaDown", "ZmqnetNoMajority", "ZmqnetNoLeader", "ZmqnetReplicaNotReady"]
+            + ["ZmqnetUnavailable", "ZmqnetNeedsPerson"],
+            health_needs_person=1,
             log_ready=0,
             log_has_leader=0,
             replicas_reached=2,
