@@ -1275,7 +1275,8 @@ struct zmqnet_raft_status {
     /* The next three fields describe this replica's scheduled backups. */
     uint64_t backup_index; /* the last entry of the newest backup, or 0 if none is known */
     /* Four attempts in a row have failed, or the backup is late by one interval. For this purpose,
-     * an interval counts as at least a minute and at most an hour. */
+     * an interval counts as at least a minute and at most an hour. The field is also set while the
+     * disk of the backups is not mounted, or has not responded for 30 s. */
     bool backup_overdue;
     /* Why the last attempt has failed, or "". It is always "" in zmqnet_raft_status_get(). */
     const char *backup_error;

@@ -526,8 +526,9 @@ struct zmqnet_raft_options {
     /* Take backups regularly. Each replica that holds the state writes and verifies its own
      * backups. It removes its oldest backup of the present log id only after a newer one is
      * durable, and never removes any other file. A backup fails rather than take disk space that
-     * the log needs. A failed backup is retried, and does not stop the log. The status shows
-     * whether a backup is overdue. */
+     * the log needs. A failed backup is retried, and does not stop the log. No backup is written
+     * while the directory's disk is not mounted, and closing the log does not wait for a directory
+     * that hangs. The status shows whether a backup is overdue. */
     struct zmqnet_backup_schedule backups;
 };
 

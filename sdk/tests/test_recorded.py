@@ -91,6 +91,17 @@ def test_the_log_of_the_command_continues_after_its_backup(release, item):
         assert log.zmqnet("backup", backup).code == 0
 
 
+@each("backup-disk", since="0.6.0")
+def test_the_record_of_the_disk_of_the_backups_is_understood(release, item):
+    with recorded.backups_on_another_disk() as args, Log(1) as log:
+        take_directories(log, release, item)
+        record = log.dir / "alpha/backup-disk"
+        inode = record.stat().st_ino
+        log.begin("alpha", args=args)
+        wait_until(lambda: log.procs["alpha"].err.matching("backup.written"), 30, "a backup")
+        assert record.stat().st_ino == inode  # a record that is not understood is replaced
+
+
 # ---- hand-written state machines ----
 
 # The numbers of entries in the snapshot and in the tail.

@@ -71,6 +71,8 @@
     X(backups_s, 0, 0, 3600)                                                                       \
     /* `power-loss-at-disk` counts only the calls that write the scheduled backups. */             \
     X(cuts_backups, 0, 0, 1)                                                                       \
+    /* `hung-disk` hangs only the directory of the scheduled backups, like a lost share. */        \
+    X(hangs_backups, 0, 0, 1)                                                                      \
     X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
     /* The number of different keys that transactions write. */                                    \
     X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX)                                                     \

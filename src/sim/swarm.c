@@ -1120,8 +1120,10 @@ void sim_swarm_draw_backups(struct sim_plan *plan)
 {
     struct zn_rand r;
     zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 3);
-    if (plan->backups_s == 0 && plan->checks_costs == 0 && one_in(&r, 8))
+    if (plan->backups_s == 0 && plan->checks_costs == 0 && one_in(&r, 8)) {
         plan->backups_s = PICK(&r, 1, 3, 10);
+        plan->hangs_backups = one_in(&r, 2);
+    }
 }
 
 /* ---- for the programs of users ---- */

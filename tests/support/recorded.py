@@ -5,9 +5,11 @@ scripts/generate/release-data writes an archive, and sdk/tests/test_recorded.py 
 Both set the clocks of their replicas relative to RECORDED_AT, because timers, idempotency keys and
 the log's time depend on the date."""
 
+import contextlib
 import datetime
 import json
 import re
+import shutil
 import sys
 import time
 
@@ -31,6 +33,16 @@ def releases(since="0.0.0"):
 
     found = (re.fullmatch(r"release-(.+)\.tar\.xz", path.name) for path in DIRECTORY.iterdir())
     return sorted((m[1] for m in found if m and numbers(m[1]) >= numbers(since)), key=numbers)
+
+
+@contextlib.contextmanager
+def backups_on_another_disk():
+    """Yields the arguments for `serve`. The path is fixed, because the data directory records it."""
+    directory = "/dev/shm/zmqnet-recorded-backups"
+    try:
+        yield "--backups", f"{directory},every=1s"
+    finally:
+        shutil.rmtree(directory, ignore_errors=True)
 
 
 def present_version():

@@ -230,12 +230,12 @@ static void examine_space(struct zn_findings *f, const char *name,
     if (own->backup_overdue) {
         ZN_FOUND(f, BACKUP_OVERDUE, name, true, "%s has no recent backup.", name);
         if (own->backup_error[0] != '\0')
-            ZN_ADVISE(f, "Its scheduled backup fails: %s. Remove the cause.", own->backup_error);
+            ZN_ADVISE(f, "Its scheduled backup fails: %s.", own->backup_error);
         else if (!own->ready)
             ZN_ADVISE(f, "The replica is not ready, so repair the other problems first.");
         else
             ZN_ADVISE(f, "Its scheduled backup does not finish. Check the disk of the backups.");
-        ZN_ADVISE(f, "The replica retries by itself.");
+        ZN_ADVISE(f, "The backups resume by themselves once the cause is removed.");
     }
 }
 

@@ -626,6 +626,19 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
     }
 }
 
+static int receive_chunk(struct zn_backup *b, const struct zn_destination *to, uint64_t offset)
+{
+    const struct zn_backup_options *options = &b->options;
+    if (!options->hold_node)
+        return ask_chunk(b, to, offset);
+    assert(!b->client); /* only a client fails over, which would use the node too */
+    if (!options->hold_node(options->arg))
+        return fail_locally(b, ZMQNET_ECLOSED);
+    int rc = ask_chunk(b, to, offset);
+    options->release_node(options->arg);
+    return rc;
+}
+
 /* The last checksum covers the whole payload. */
 static bool is_same_file(const struct zn_snapshot_header *a, const struct zn_snapshot_header *b)
 {
@@ -641,7 +654,7 @@ static int transfer(struct zn_backup *b, struct zn_destination *to)
     do {
         uint64_t offset = check.offset;
         struct zn_fault fault;
-        int rc = ask_chunk(b, to, offset);
+        int rc = receive_chunk(b, to, offset);
         if (rc != 0)
             return rc;
         if (zn_snapshot_check_chunk(&check, response->reply, response->reply_bytes, "", &fault) !=

@@ -87,6 +87,11 @@ struct zn_backup_options {
      * say which replica has failed, and why. May be NULL. */
     void (*on_failover)(const char *to);
     bool (*is_cancelled)(void *arg); /* may be NULL */
+    /* For a replica whose node may be freed while `to` blocks; may be NULL. zn_backup_fetch() then
+     * uses the node only between these calls, and does not access `to` between them. `hold_node`
+     * returns false if the node is gone. */
+    bool (*hold_node)(void *arg);
+    void (*release_node)(void *arg);
     void *arg;
 };
 

@@ -25,5 +25,12 @@
 /* A backup is also overdue when it is late by one interval, within these bounds. */
 #define ZN_BACKUP_LATE_US_MIN (60 * ZN_SECOND)
 #define ZN_BACKUP_LATE_US_MAX (3600 * ZN_SECOND)
+/* It is overdue at once if the directory has not responded for this long. Syncing a backup and
+ * reading it back may take one more second for each MiB. */
+#define ZN_BACKUP_SILENCE_US (30 * ZN_SECOND)
+
+/* When a log is closed, a backup in progress gets this long to remove its unfinished file. The time
+ * counts from the backup's last progress, so a directory that already hangs is not waited for. */
+#define ZN_BACKUP_CLEANUP_US (2 * ZN_SECOND)
 
 #endif

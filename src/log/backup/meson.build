@@ -3,6 +3,7 @@
 sources = {
   'client.c': ['cold'],
   'destination.c': ['cold'],
+  'mount.c': ['cold'],
   'overwrite.c': ['cold'],
   'rotation.c': ['cold'],
   'schedule.c': ['cold'],

@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "disk/files/header.h"
 #include "disk/files/snapshot_file.h"
 #include "log/backup/limits.h"
+#include "os/entropy.h"
 #include "os/fs.h"
 
 #define DAY_S 86400u
@@ -155,7 +157,40 @@ int zn_rotation_find_newest(const struct zn_rotation *rotation, uint64_t index_m
     return 0;
 }
 
-/* ---- pruning ---- */
+/* ---- removing ---- */
+
+static int remove_file(const struct zn_rotation *rotation, const char *name)
+{
+    if (rotation->is_cancelled) {
+        errno = ECANCELED;
+        return -1;
+    }
+    return zn_fs_unlink(rotation->directory_fd, name) == 0 || errno == ENOENT ? 0 : -1;
+}
+
+struct leftover {
+    char prefix[32];
+    char name[NAME_MAX + 1];
+};
+
+static void note_if_leftover(const char *name, void *arg)
+{
+    struct leftover *leftover = arg;
+    if (strncmp(name, leftover->prefix, strlen(leftover->prefix)) == 0)
+        snprintf(leftover->name, sizeof leftover->name, "%s", name);
+}
+
+/* The replica's name is hashed, because the whole name must fit into a struct zn_datafile. */
+int zn_rotation_begin(const struct zn_rotation *rotation, char temporary[NAME_MAX + 1])
+{
+    struct leftover leftover = {};
+    snprintf(leftover.prefix, sizeof leftover.prefix, ".unfinished-%016" PRIx64 "-",
+             zn_checksum(rotation->replica, strlen(rotation->replica), rotation->log_id));
+    snprintf(temporary, NAME_MAX + 1, "%s%016" PRIx64, leftover.prefix, zn_rand_incarnation());
+    if (zn_fs_list(rotation->directory_fd, note_if_leftover, &leftover) != 0)
+        return -1;
+    return leftover.name[0] ? remove_file(rotation, leftover.name) : 0;
+}
 
 static void forget(struct listing *listing, size_t i)
 {
@@ -204,8 +239,7 @@ int zn_rotation_prune(const struct zn_rotation *rotation, struct zn_rotated_file
             break;
         char name[NAME_MAX + 1];
         zn_rotation_name(rotation, listing->files[victim], name);
-        if (zn_fs_unlink(rotation->directory_fd, name) != 0 && errno != ENOENT)
-            rc = -1;
+        rc = remove_file(rotation, name);
         forget(listing, victim);
     }
     free(listing);

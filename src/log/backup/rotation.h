@@ -19,6 +19,8 @@
  *      each start, each start takes a backup. Such a backup therefore replaces a file from less
  *      than one interval before or after its own time, instead of the oldest file. If there is
  *      none, it replaces the latest file whose time contradicts the order of the indexes.
+ *   6. A rotation that is cancelled removes no further file, because it may have been blocked for
+ *      so long that its listing contains the files of a successor.
  *
  * The functions block. Those that return an int return 0, or -1 with errno.
  */
@@ -26,6 +28,7 @@
 #define ZN_LOG_BACKUP_ROTATION_H
 
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdint.h>
 
 struct zn_rotation {
@@ -33,6 +36,7 @@ struct zn_rotation {
     const char *log, *replica;
     uint64_t log_id;
     uint32_t interval_s, keep;
+    atomic_bool is_cancelled;
 };
 
 struct zn_rotated_file {
@@ -42,6 +46,11 @@ struct zn_rotated_file {
 
 void zn_rotation_name(const struct zn_rotation *rotation, struct zn_rotated_file file,
                       char name[NAME_MAX + 1]);
+
+/* Chooses a name for an unfinished backup that no other attempt uses. First removes a file that an
+ * earlier attempt has left, so that crashes do not fill the directory. */
+[[nodiscard]] int zn_rotation_begin(const struct zn_rotation *rotation,
+                                    char temporary[NAME_MAX + 1]);
 
 /* Finds the file with the highest index up to `index_max`. Its index is 0 if there is none. */
 int zn_rotation_find_newest(const struct zn_rotation *rotation, uint64_t index_max,

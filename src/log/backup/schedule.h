@@ -1,17 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The scheduled backups of one log at one replica (the option `backups` of zmqnet_raft.h). The loop
- * decides when a backup is due, and a worker thread takes it.
+ * decides when a backup is due, and starts a thread that takes it.
  *
  * Each file of this layer calls only files further down:
  *
  *   schedule.c     when a backup is due, and whether it leaves the log enough disk space
+ *   mount.c        whether the disk of the backups is still mounted
  *   rotation.c     the names of the scheduled backups, and which of them are removed
  *   client.c       fetches and verifies one backup, also for `zmqnet backup`
  *   destination.c  replaces a file atomically, or writes a stream
  *
  * A running replica measures the interval with its monotonic clock. The wall clock is needed only
  * after a start, to find the age of the newest backup.
+ *
+ * The directory may be on a share that hangs in any call, for any time. Only the backup's thread
+ * accesses the directory, and nobody waits for that thread without a deadline. The thread holds the
+ * replica while it uses the node or writes to the data directory, and never accesses the directory
+ * of the backups meanwhile. So the schedule can be stopped whenever the replica is not held. A
+ * thread that outlives its schedule only removes its own unfinished file, and frees the schedule.
  */
 #ifndef ZN_LOG_BACKUP_SCHEDULE_H
 #define ZN_LOG_BACKUP_SCHEDULE_H
@@ -22,8 +29,9 @@
 
 struct zn_backup_schedule;
 
-/* Parses "DIR[,every=DURATION][,keep=N]". Copies DIR to `dir`, and points schedule->dir to it.
- * Returns 0, or ZMQNET_EINVAL with `diag`. */
+/* Parses "DIR[,every=DURATION][,keep=N]". White space around each part, and the case of the names,
+ * do not matter. Copies DIR to `dir`, and points schedule->dir to it. Returns 0, or ZMQNET_EINVAL
+ * with `diag`. */
 int zn_backup_schedule_parse(const char *text, char dir[PATH_MAX],
                              struct zmqnet_backup_schedule *schedule, struct zmqnet_diag *diag);
 
@@ -59,8 +67,8 @@ void zn_backup_schedule_describe(const struct zn_backup_schedule *schedule,
 /* Returns why the last backup has failed, or "". Only the loop may call this function. */
 const char *zn_backup_schedule_error(const struct zn_backup_schedule *schedule);
 
-/* Cancels a backup in progress, and waits for the worker. Call it after the last tick, and before
- * the node is freed. */
+/* Cancels a backup in progress. Waits for the directory for at most ZN_BACKUP_CLEANUP_US. Call it
+ * after the last tick, and before the node is freed or the data directory is unlocked. */
 void zn_backup_schedule_stop(struct zn_backup_schedule *schedule);
 /* Frees a schedule that has been stopped. */
 void zn_backup_schedule_free(struct zn_backup_schedule *schedule);

@@ -48,14 +48,18 @@ static bool trips(enum sim_tripwire_kind kind, uint32_t within_us)
     return true;
 }
 
+/* Whether the inode is the directory at this path, or is in that directory. */
+static bool is_in(const struct sim_inode *inode, const char *path)
+{
+    const struct sim_inode *directory = sim_disk_find(sim_this_machine()->disk, path);
+    return directory && (inode == directory || inode->parent == directory);
+}
+
 static bool is_behind_tripwire(const struct sim_inode *inode)
 {
-    const struct sim_machine *machine = sim_this_machine();
-    const struct sim_tripwire *wire = &machine->faults.tripwire;
-    if (wire->kind != SIM_TRIP_DIRECTORY || wire->calls_left == 0)
-        return false;
-    const struct sim_inode *directory = sim_disk_find(machine->disk, wire->directory);
-    return directory && (inode == directory || inode->parent == directory);
+    const struct sim_tripwire *wire = &sim_this_machine()->faults.tripwire;
+    return wire->kind == SIM_TRIP_DIRECTORY && wire->calls_left > 0 &&
+           is_in(inode, wire->directory);
 }
 
 /* Returns false, with errno set, if the call fails. */
@@ -80,6 +84,8 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
         machine->faults.delays_until_us = sim_now_us() + latency_us;
     sim_sleep(latency_us);
     sim_hang(SIM_FAULT_HUNG_DISK);
+    if (sim_machine_has(machine, SIM_FAULT_HUNG_SHARE) && is_in(inode, machine->faults.share))
+        sim_hang(SIM_FAULT_HUNG_SHARE);
     if (access == ALLOCATES && sim_inject(SIM_FAULT_FULL_DISK, ENOSPC))
         return false;
     return !sim_inject(access == READS ? SIM_FAULT_READ_ERRORS : SIM_FAULT_WRITE_ERRORS, EIO);

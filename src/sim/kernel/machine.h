@@ -28,6 +28,7 @@ enum sim_fault {
     SIM_FAULT_NO_DNS,
     SIM_FAULT_SLOW_DISK, /* each sync takes `amount` milliseconds */
     SIM_FAULT_HUNG_DISK,
+    SIM_FAULT_HUNG_SHARE, /* only the calls in `share` of struct sim_faults hang */
     SIM_FAULT_FULL_DISK,
     SIM_FAULT_READ_ERRORS,  /* one in `amount` reading calls fails with EIO */
     SIM_FAULT_WRITE_ERRORS, /* one in `amount` writing calls fails with EIO */
@@ -68,6 +69,7 @@ struct sim_faults {
     uint64_t resumed_us; /* when the last thread resumes after a pause. Threads resume one by one */
     uint64_t earlier_suspends_us; /* total duration of the suspends before the last suspend */
     struct sim_tripwire tripwire;
+    const char *share; /* the path of a directory; only for SIM_FAULT_HUNG_SHARE */
 };
 
 struct sim_hardware {

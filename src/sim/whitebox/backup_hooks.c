@@ -2,11 +2,13 @@
 /*
  * Checks each change of a name in the directory of scheduled backups against what a power loss at
  * that moment would leave. So a missing sync fails the run without a power loss. Also checks what
- * each real power loss has left.
+ * each real power loss has left, and that closing a log does not wait for a share that hangs.
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include "log/backup/limits.h"
+#include "log/backup/schedule.h"
 #include "os/fs.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/fs.h"
@@ -72,6 +74,26 @@ int __wrap_zn_fs_unlink(int dir, const char *name)
     if (directory && name[0] != '.')
         check_removal(directory, name);
     return __real_zn_fs_unlink(dir, name);
+}
+
+/* Whether a fault since that time may have delayed a thread outside the share. */
+static bool was_delayed(const struct sim_faults *faults, uint64_t since_us)
+{
+    return faults->until_us[SIM_FAULT_PAUSED] > since_us || faults->resumed_us > since_us ||
+           faults->until_us[SIM_FAULT_SUSPENDED] > since_us ||
+           faults->until_us[SIM_FAULT_HUNG_DISK] > since_us || faults->delays_until_us > since_us;
+}
+
+SIM_WRAP(zn_backup_schedule_stop);
+void __wrap_zn_backup_schedule_stop(struct zn_backup_schedule *schedule)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    uint64_t began_us = sim_now_us();
+    __real_zn_backup_schedule_stop(schedule);
+    uint64_t waited_us = sim_machine_to_local_us(machine, sim_now_us() - began_us);
+    if (machine->faults.until_us[SIM_FAULT_HUNG_SHARE] > began_us &&
+        waited_us > ZN_BACKUP_CLEANUP_US + ZN_SECOND && !was_delayed(&machine->faults, began_us))
+        SIM_FAIL(LIVENESS, sim_this_host(), "waits for a share that hangs");
 }
 
 /* The backups in a directory whose contents would survive a power loss. */

@@ -84,6 +84,8 @@ ROWS = {
     "scheduled backups that a replica keeps": "ZN_BACKUPS_KEEP_MAX",
     "failed attempts of a scheduled backup": "ZN_BACKUP_FAILURES_MAX, ZN_BACKUP_RETRY_US s, ZN_BACKUP_RETRY_US_MAX s",
     "delay of a scheduled backup": "ZN_BACKUP_LATE_US_MIN s, ZN_BACKUP_LATE_US_MAX s",
+    "silence of the directory of scheduled backups": "ZN_BACKUP_SILENCE_US s",
+    "wait for a scheduled backup when its log is closed": "ZN_BACKUP_CLEANUP_US s",
     "unapplied entries in a backup taken without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
     "ancestors that a restored log records": "ZN_ANCESTORS_MAX",
     "chunks of backups waiting for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",

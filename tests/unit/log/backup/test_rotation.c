@@ -217,6 +217,39 @@ ROTATION(no_failed_call_removes_a_backup_that_should_stay)
     assert_string_equal(indexes_of(&rotation), "5 4 3 ");
 }
 
+static void create(const char *name)
+{
+    close(openat(rotation.directory_fd, name, O_CREAT | O_WRONLY, 0600));
+}
+
+ROTATION(an_attempt_removes_only_its_own_predecessors_unfinished_file)
+{
+    char first[NAME_MAX + 1], second[NAME_MAX + 1], foreign[NAME_MAX + 1];
+    struct zn_rotation other = rotation;
+    other.replica = "bravo";
+    OK(zn_rotation_begin(&other, foreign));
+    create(foreign);
+    OK(zn_rotation_begin(&rotation, first));
+    create(first);
+    OK(zn_rotation_begin(&rotation, second));
+    assert_string_not_equal(first, second);
+    assert_int_equal(files_n(), 1);
+    OK(faccessat(rotation.directory_fd, foreign, F_OK, 0));
+}
+
+ROTATION(a_cancelled_rotation_leaves_the_files_of_its_successor)
+{
+    char name[NAME_MAX + 1];
+    const struct zn_rotated_file added = put(&rotation, 5, NOW_S);
+    put(&rotation, 5, NOW_S + HOUR_S);
+    OK(zn_rotation_begin(&rotation, name));
+    create(name);
+    rotation.is_cancelled = true;
+    assert_int_equal(zn_rotation_prune(&rotation, added, false), -1);
+    assert_int_equal(zn_rotation_begin(&rotation, name), -1);
+    assert_int_equal(files_n(), 3);
+}
+
 TEST(a_schedule_is_a_directory_and_settings)
 {
     struct zmqnet_backup_schedule schedule;
@@ -228,8 +261,12 @@ TEST(a_schedule_is_a_directory_and_settings)
     OK(zn_backup_schedule_parse("/b,keep=28,every=1h30m", dir, &schedule, &diag));
     assert_string_equal(schedule.dir, "/b");
     assert_true(schedule.interval_s == 5400 && schedule.keep == 28);
-    static const char *const bad[] = {"b,",        "b,6h",          "b,keep=0",  "b,keep=",
-                                      "b,every=0", "b,every=500ms", "b,every=6", "b,often=1h"};
+    OK(zn_backup_schedule_parse(" /b c , Every = 6h,\tkeep= 3\r\n", dir, &schedule, &diag));
+    assert_string_equal(schedule.dir, "/b c");
+    assert_true(schedule.interval_s == 6 * 3600 && schedule.keep == 3);
+    static const char *const bad[] = {"b every=6h",    "b;keep=3",  "every=6h,keep=3", "b,",
+                                      "b,6h",          "b,keep=0",  "b,keep=",         "b,every=0",
+                                      "b,every=500ms", "b,every=6", "b,often=1h"};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++)
         assert_int_equal(zn_backup_schedule_parse(bad[i], dir, &schedule, &diag), ZMQNET_EINVAL);
 }
