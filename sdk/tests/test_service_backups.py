@@ -7,6 +7,7 @@ import pytest
 
 from support import nodejs, python
 from support.mesh import Mesh
+from support.share import Share
 
 pytestmark = [python.unsanitized, pytest.mark.limit(90)]
 
@@ -89,3 +90,52 @@ def test_a_scheduled_backup_is_read_without_running_its_work(language, source):
         program = mesh.spawn(*argv, source, extra_env=variables)
         assert program.wait(60) == 0 and program.out.all() == ["the end"]
         assert not (mesh.dir / "unused").exists()
+
+
+ON_A_SHARE = """
+import asyncio, pathlib, zmqnet
+from dataclasses import dataclass
+
+@dataclass
+class Notes:
+    notes: zmqnet.Table[str, str] = zmqnet.table()
+
+    @zmqnet.command
+    def put(self, key: str) -> None:
+        self.notes[key] = key
+
+async def exists(name):
+    while not pathlib.Path(name).exists():
+        await asyncio.sleep(0.01)
+
+async def main():
+    async with zmqnet.open(Notes, name="alpha", timeout=60) as notes:
+        await exists("share.hung")
+        pathlib.Path("share.hang").write_text("list")
+        listing = asyncio.create_task(notes.operator.backups())
+        while pathlib.Path("share.hang").exists():
+            await asyncio.sleep(0.01)
+        await notes.call(Notes.put, "a")
+        assert not listing.done()
+    with zmqnet.open(Notes, name="alpha", timeout=60) as notes:
+        notes.call(Notes.put, "b")
+
+asyncio.run(main())
+print("the end")
+"""
+
+
+@pytest.mark.parametrize("language", ["Python", "Node.js"])
+def test_a_service_writes_closes_and_reopens_while_a_backup_and_a_listing_hang(language):
+    with Mesh(1, run=0) as mesh:
+        mesh.path.unlink()
+        share = Share(mesh.dir)
+        share.arm("write")
+        variables = python.ENVIRONMENT | share.variables | {"ZMQNET_BACKUPS": str(share.path)}
+        if language == "Python":
+            (mesh.dir / "notes.py").write_text(ON_A_SHARE)
+            argv = sys.executable, "notes.py"
+        else:
+            argv = "node", nodejs.program("backups_on_a_share.mjs")
+        program = mesh.spawn(*argv, extra_env=variables)
+        assert program.wait(60) == 0 and program.out.all() == ["the end"]

@@ -87,7 +87,6 @@
     X(find_settings, findSettings)        /* services, options, variables */                       \
     X(find_log_defaults, findLogDefaults) /* variables */                                          \
     X(check_export_path, checkExportPath) /* path: throws if it is another kind of file */         \
-    X(list_backups, listBackups)          /* directory, log: [{ name, size, timeUs, index }] */    \
     X(dissolve_machine, dissolveMachine)  /* directory */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
     X(make_directory, makeDirectory)      /* directory */                                          \

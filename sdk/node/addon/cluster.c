@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The operations of a managed cluster. They block, and belong to no handle, so each operation has
- * its own detached thread. The pool of libuv will not do, because Node.js waits for that pool
- * before a worker thread or the process ends, and a recovery has no time limit.
+ * The operations of a managed cluster, and the listing of backups. They block, and belong to no
+ * handle, so each operation has its own detached thread. The pool of libuv will not do, because
+ * Node.js waits for that pool before a worker thread or the process ends. A recovery has no time
+ * limit, and the backups may be on a share that hangs.
  */
 #include <pthread.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <zmqnet_cluster.h>
+#include <zmqnet_service.h>
 
 #include "addon.h"
 
@@ -18,6 +21,12 @@
 struct text {
     const char *value; /* NULL, or `buffer` */
     char buffer[PATH_MAX];
+};
+
+struct listed_backup {
+    struct listed_backup *next;
+    uint64_t bytes, time_us, index;
+    char name[NAME_MAX + 1];
 };
 
 struct operation {
@@ -33,6 +42,7 @@ struct operation {
     struct zmqnet_diag diag;
     char new_token[ZMQNET_TOKEN_MAX];
     struct zmqnet_recovery recovery;
+    struct listed_backup *backups;
 
     /* The thread and `queue` own the operation together, because either may end first. */
     pthread_mutex_t lock;
@@ -116,6 +126,41 @@ static napi_value recovery_to_js(napi_env env, const struct operation *op)
     return o;
 }
 
+static void add_backup(const struct zmqnet_backup_file *file, void *arg)
+{
+    struct operation *op = arg;
+    struct listed_backup *backup = malloc(sizeof *backup);
+    if (!backup) {
+        op->status = ZMQNET_ENOMEM;
+        return;
+    }
+    *backup = (struct listed_backup){
+        .next = op->backups, .bytes = file->bytes, .time_us = file->time_us, .index = file->index};
+    snprintf(backup->name, sizeof backup->name, "%s", file->name);
+    op->backups = backup;
+}
+
+static int run_list_backups(struct operation *op)
+{
+    int rc = zmqnet_backup_list(op->path.value, op->name.value, add_backup, op, &op->diag);
+    return rc != 0 ? rc : op->status;
+}
+
+static napi_value backups_to_js(napi_env env, const struct operation *op)
+{
+    napi_value files = js_array(env);
+    size_t n = 0;
+    for (const struct listed_backup *backup = op->backups; backup; backup = backup->next) {
+        napi_value file = js_object(env);
+        js_set(env, file, "name", js_text(env, backup->name));
+        js_set(env, file, "size", js_count(env, backup->bytes));
+        js_set(env, file, "timeUs", js_count(env, backup->time_us));
+        js_set(env, file, "index", js_count(env, backup->index));
+        js_set_at(env, files, n++, file);
+    }
+    return files;
+}
+
 static const struct kind kinds[] = {
     {"invite", run_invite, token_to_js},
     {"join", run_join, NULL},
@@ -126,12 +171,18 @@ static const struct kind kinds[] = {
     {"grant", run_grant, NULL},
     {"revoke", run_revoke, NULL},
     {"recover", run_recover, recovery_to_js},
+    {"listBackups", run_list_backups, backups_to_js},
 };
 
 /* ---- an operation's thread ---- */
 
 static void free_operation(struct operation *op)
 {
+    while (op->backups) {
+        struct listed_backup *backup = op->backups;
+        op->backups = backup->next;
+        free(backup);
+    }
     sodium_memzero(op, sizeof *op); /* it may contain a token */
     free(op);
 }

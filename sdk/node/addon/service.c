@@ -165,35 +165,6 @@ napi_value addon_write_file(napi_env env, napi_callback_info info)
     return js_check(env, rc, diag.text);
 }
 
-struct backup_list {
-    napi_env env;
-    napi_value files;
-    size_t n;
-};
-
-static void add_backup(const struct zmqnet_backup_file *file, void *arg)
-{
-    struct backup_list *list = arg;
-    napi_env env = list->env;
-    napi_value o = js_object(env);
-    js_set(env, o, "name", js_text(env, file->name));
-    js_set(env, o, "size", js_count(env, file->bytes));
-    js_set(env, o, "timeUs", js_count(env, file->time_us));
-    js_set(env, o, "index", js_count(env, file->index));
-    js_set_at(env, list->files, list->n++, o);
-}
-
-napi_value addon_list_backups(napi_env env, napi_callback_info info)
-{
-    struct js_arguments arguments = js_arguments(env, info);
-    struct backup_list list = {env, js_array(env), 0};
-    struct zmqnet_diag diag;
-    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
-    const char *log = JS_TO_TEXT(env, arguments.at[1]);
-    int rc = zmqnet_backup_list(dir, log, add_backup, &list, &diag);
-    return rc == 0 ? list.files : js_check(env, rc, diag.text);
-}
-
 napi_value addon_check_export_path(napi_env env, napi_callback_info info)
 {
     struct zmqnet_diag diag = {0};

@@ -161,7 +161,7 @@ export async function start(definitions, options) {
         client: service.client,
         operator: {
             ...operatorOf(service, timeout),
-            backups: async () => backupsOf(service, settings.directory),
+            backups: () => backupsOf(service, settings.directory),
         },
         cluster,
         get isReplica() {

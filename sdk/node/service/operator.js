@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* An operator's requests to the service core: docs/reference/service-protocol.md. */
 import { join } from "node:path";
-import { addon } from "../addon.cjs";
 import { OPERATOR_RULES, checkOptions } from "../arguments.js";
+import { operate } from "../cluster.js";
 import { writeInstant } from "./values.js";
 
 /* The order in which items run. */
@@ -36,17 +36,19 @@ async function* pagesOf(send, request) {
 }
 
 /* `service` is from hostedOf(), and `directory` is its data directory. */
-export function backupsOf({ program, backups }, directory) {
-    const list = (dir, isBeforeUpgrade) =>
-        addon.listBackups(dir, program).map(({ name, timeUs, index, size }) => ({
-            path: join(dir, name),
-            time: new Date(timeUs / 1000),
-            index,
-            size,
-            isBeforeUpgrade,
-        }));
-    const files = list(join(directory, "upgrades"), true);
-    if (backups) files.push(...list(backups.dir, false));
+export async function backupsOf({ program, backups }, directory) {
+    const list = async (dir, isBeforeUpgrade) =>
+        (await operate("listBackups", { path: dir, name: program })).map(
+            ({ name, timeUs, index, size }) => ({
+                path: join(dir, name),
+                time: new Date(timeUs / 1000),
+                index,
+                size,
+                isBeforeUpgrade,
+            }),
+        );
+    const files = await list(join(directory, "upgrades"), true);
+    if (backups) files.push(...(await list(backups.dir, false)));
     return files.sort((a, b) => b.time - a.time || b.index - a.index);
 }
 

@@ -44,6 +44,9 @@ const logStatus = async () => (await notes.client.status("alpha")).logs[0];
 const { appliedIndex } = await logStatus();
 while ((await logStatus()).backupIndex < appliedIndex) await sleep(10);
 await notes.close();
+const [listed] = await notes.operator.backups();
+assert.ok(listed.path.endsWith(newest()) && listed.index >= appliedIndex);
+assert.equal(listed.size, readFileSync(newest()).length);
 
 const before = readFileSync(newest());
 const backup = openBackup(Notes, newest());

@@ -3,11 +3,13 @@
 docs/reference/service-protocol.md lists the requests to the core."""
 
 import asyncio
+import concurrent.futures
 import dataclasses
 import datetime
 import json
 import os
 import pathlib
+import threading
 import time
 import typing
 
@@ -193,4 +195,16 @@ class AsyncOperator:
 
     async def backups(self) -> list[BackupFile]:
         """See Operator.backups()."""
-        return await asyncio.to_thread(self._operator.backups)
+        # The directory may be on a share that hangs. Python waits for the threads of an executor
+        # before it exits, but not for a daemon thread.
+        listed = concurrent.futures.Future[list[BackupFile]]()
+
+        def list_files() -> None:
+            if listed.set_running_or_notify_cancel():
+                try:
+                    listed.set_result(self._operator.backups())
+                except Exception as error:
+                    listed.set_exception(error)
+
+        threading.Thread(target=list_files, name="zmqnet-backups", daemon=True).start()
+        return await asyncio.wrap_future(listed)
