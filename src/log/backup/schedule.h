@@ -9,6 +9,7 @@
  *   mount.c        whether the disk of the backups is still mounted
  *   rotation.c     the names of the scheduled backups, and which of them are removed
  *   client.c       fetches and verifies one backup, also for `zmqnet backup`
+ *   overwrite.c    which existing file a backup or an export may replace
  *   destination.c  replaces a file atomically, or writes a stream
  *
  * A running replica measures the interval with its monotonic clock. The wall clock is needed only
