@@ -250,6 +250,7 @@ static void accept_waiting(struct zn_mesh *m, int peer)
 {
     struct zn_hello w = m->peers[peer].link.waiting;
     assert(w.from != 0);
+    m->peers[peer].abilities = w.abilities;
     m->peers[peer].link.legacy = 0;
     m->peers[peer].link.echoed_secret = w.secret; /* for our next HELLO, after a disconnect */
     open_on(m, peer, zn_return_connection(w.from), w.incarnation, w.number, w.closing);
@@ -349,6 +350,7 @@ void zn_link_hello(struct zn_mesh *m, int peer, zn_return_address from, const st
         .incarnation = msg->incarnation,
         .number = msg->id.seq,
         .secret = msg->secret,
+        .abilities = msg->abilities,
         .proven = proven,
         .closing = msg->closing,
         .ping_seq = p->ping_seq + 1,

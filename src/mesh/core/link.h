@@ -18,6 +18,7 @@ enum zn_link_state {
 struct zn_hello {
     zn_return_address from; /* where to send the answer; 0: no HELLO is waiting */
     uint64_t incarnation, number, secret;
+    uint32_t abilities;
     /* The sender is authenticated, by a key or because the HELLO echoes our secret. */
     bool proven;
     bool closing; /* the peer is shutting down */

@@ -532,7 +532,6 @@ static void serve_hello(struct zn_mesh *m, zn_return_address from, const struct 
         return;
     }
     if (!client) {
-        m->peers[peer].abilities = msg->abilities;
         zn_link_hello(m, peer, from, msg, who->proof == ZN_PROOF_REPLICA);
         return;
     }
