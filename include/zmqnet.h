@@ -279,8 +279,11 @@ enum zmqnet_authority {
 ZMQNET_API const char *zmqnet_right_name(enum zmqnet_right right);
 
 enum zmqnet_security {
-    ZMQNET_SECURITY_NONE,     /* no keys: anyone who can reach a replica may do anything */
-    ZMQNET_SECURITY_MOVING,   /* keys are used if both sides have them, and nobody is refused */
+    /* No keys. A replica admits the clients on its own machine and on the hosts of the peers file.
+     * With "security": "none" in the file, or the variable ZMQNET_SECURITY=none, it admits all. */
+    ZMQNET_SECURITY_NONE,
+    /* Keys are used if both sides have them. A client without a key is admitted as above. */
+    ZMQNET_SECURITY_MOVING,
     ZMQNET_SECURITY_REQUIRED, /* a connection is refused unless the peers file lists its key */
 };
 
@@ -335,7 +338,8 @@ ZMQNET_API bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i,
                                    struct zmqnet_key_owner *owner, size_t size);
 
 /* Generate a key for each replica and client in a peers file that does not have one yet. If the
- * file lists no clients, a client named "client" is added, with the right `operate`.
+ * file lists no clients, a client named "client" is added, with the right `operate`. The setting
+ * "security": "none" is removed.
  *
  * Each secret key is written to DIR/NAME.key, which only the file's owner can read. An existing key
  * file is reused and never overwritten. The public keys are written to the peers file, which is
@@ -441,7 +445,8 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(OUR_KEY, 39, "does not know the key that was used")                                          \
     X(NO_RIGHT, 40, "the key that was used does not allow this")                                   \
     X(REMOVED, 41, "removed from the peers file")                                                  \
-    X(LARGE_LOST, 42, "large packets are lost in transit, so smaller packets are used")
+    X(LARGE_LOST, 42, "large packets are lost in transit, so smaller packets are used")            \
+    X(STRANGER, 43, "admits clients on this host only with keys, or with security set to none")
 
 enum zmqnet_cause {
 #define ZMQNET_CAUSE_ENUM(name, value, text) ZMQNET_CAUSE_##name = value,
@@ -697,7 +702,8 @@ struct zmqnet_options {
  * ZMQNET_ESECURITY  options.key is unusable, or the peers file lists a different key for this
  *                   replica; or `peers` is NULL, and this user may not write to options.data_dir
  * ZMQNET_ENOFILE    the limit on file descriptors is too low
- * ZMQNET_ECONFIG    `peers` is NULL, and options.data_dir does not exist
+ * ZMQNET_ECONFIG    `peers` is NULL, and options.data_dir does not exist; or this is a replica, and
+ *                   the variable ZMQNET_SECURITY is invalid, or is set although keys are required
  * ZMQNET_ENEVERSENT `peers` is NULL, and no replica answers in options.data_dir
  * Any thread. Blocks to read options.key, and for at most 5 s if `peers` is NULL.
  *

@@ -18,6 +18,9 @@ const ADVICE = {
     ITS_KEY: KEY_ADVICE,
     OUR_KEY: KEY_ADVICE,
     NO_RIGHT: 'Use a key whose "may" in the peers file, or whose grant, allows this call',
+    STRANGER:
+        "Give the mesh keys with `zmqnet keys init`, or admit every client with " +
+        `"security": "none" in the replicas' peers file`,
     LEGACY: "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out",
 };
 

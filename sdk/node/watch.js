@@ -14,7 +14,7 @@ const RETRY_MS = 500;
 
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT", "ECLUSTER"];
 export const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
-const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT"];
+const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT", "STRANGER"];
 
 export const isOutage = ({ kind, receipt }) =>
     OUTAGES.includes(kind) && !WRONG_KEYS.includes(receipt?.cause);

@@ -20,4 +20,13 @@ static inline bool zn_error_is_abort(int status)
     return status == ZMQNET_ENOSPACE || status == ZMQNET_EABORTED;
 }
 
+/* Whether the other side has refused us for a reason that only a change of keys or of a peers file
+ * removes. */
+static inline bool zn_cause_is_security(enum zmqnet_cause cause)
+{
+    return cause == ZMQNET_CAUSE_MESH || cause == ZMQNET_CAUSE_SECURITY ||
+           cause == ZMQNET_CAUSE_ITS_KEY || cause == ZMQNET_CAUSE_OUR_KEY ||
+           cause == ZMQNET_CAUSE_NO_RIGHT || cause == ZMQNET_CAUSE_STRANGER;
+}
+
 #endif

@@ -177,7 +177,8 @@ const char *zn_host_port_read(const char *text, enum zn_host_use use, struct zn_
     if (out->host[0] == '\0' || strcmp(out->host, "*") == 0)
         stpcpy(out->host, "0.0.0.0");
     /* Other names keep their case, because the hash of a peers file covers them as written. */
-    if (is_typed && strcasecmp(out->host, "localhost") == 0)
+    if (is_typed &&
+        (strcasecmp(out->host, "localhost") == 0 || strcasecmp(out->host, "localhost.") == 0))
         stpcpy(out->host, "localhost");
     problem = check_host(out->host, use);
     if (!problem && use == ZN_HOST_HTTP && out->port == 0)

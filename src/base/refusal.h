@@ -38,7 +38,8 @@
     X(oversize, "messages", "messages above the size limit")                                       \
     X(over_limit, "messages", "well-formed messages with a field above its limit")                 \
     X(unknown_type, "messages", "messages of a type that does not exist")                          \
-    X(unknown_kind, "messages", "messages of a kind that does not exist or was not expected")
+    X(unknown_kind, "messages", "messages of a kind that does not exist or was not expected")     \
+    X(stranger, "messages", "messages from clients without a key on hosts that are not admitted")
 /* clang-format on */
 
 enum zn_refusal {

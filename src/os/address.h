@@ -8,8 +8,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "os/limits.h"
+
 #define ZN_ADDRESS_TEXT_MAX 80 /* buffer size for the longest form, "[v6%scope]:65535" */
-#define ZN_ADDRESSES_MAX 8     /* addresses per name; further addresses are not tried */
 
 union zn_address {
     struct sockaddr any;
@@ -57,11 +58,14 @@ socklen_t zn_address_bytes(const union zn_address *a);
 uint64_t zn_address_owner(const union zn_address *a);
 /* Resolves a host into `out`, best address first. Returns the number of addresses, at most
  * ZN_ADDRESSES_MAX. If `numeric` is set, no name is looked up. Otherwise the call may block for a
- * long time. */
+ * long time. "localhost", in any letter case and with or without a final dot, needs no lookup: it
+ * is always ::1 and 127.0.0.1 (RFC 6761, section 6.3). */
 int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_address *out);
 /* Lists the addresses of this machine's interfaces that are up, except loopback and link-local
  * addresses. Returns their number, at most ZN_ADDRESSES_MAX. IPv4 comes first. */
 int zn_address_list_own(union zn_address *out);
+/* Returns whether an interface of this machine has this address. */
+[[nodiscard]] bool zn_address_is_own(const union zn_address *a);
 /* Formats the address into `text`, a buffer of ZN_ADDRESS_TEXT_MAX bytes, and returns `text`. */
 const char *zn_address_text(const union zn_address *a, char *text);
 

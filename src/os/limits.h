@@ -16,5 +16,7 @@
 #define ZN_FDS_MAX (1 << 24)
 /* How long fork() waits for another thread to open or close a file. */
 #define ZN_FORK_WAIT_MS 1000
+/* The most addresses of one host name. Further addresses are ignored. */
+#define ZN_ADDRESSES_MAX 8
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* What belongs to the program as a whole: its environment, its standard error, and the signals that
  * stop it. Only zmqnet_service.h and zmqnet_cluster.h use these, because they take over parts of a
- * program's main(). */
+ * program's main(). The exception is the variable ZMQNET_SECURITY, which every replica reads. */
 #ifndef ZN_OS_PROGRAM_H
 #define ZN_OS_PROGRAM_H
 

@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "os/address.h"
 
@@ -14,6 +15,10 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
     struct addrinfo *list = NULL;
     char service[8];
     int n = 0;
+    if (strcasecmp(host, "localhost") == 0 || strcasecmp(host, "localhost.") == 0) {
+        n = zn_address_find("::1", port, true, out);
+        return n + zn_address_find("127.0.0.1", port, true, out + n);
+    }
     hints.ai_flags = AI_NUMERICSERV | (numeric ? AI_NUMERICHOST : 0);
     snprintf(service, sizeof service, "%u", (unsigned)port);
     if (getaddrinfo(host, service, &hints, &list) != 0)
@@ -51,4 +56,19 @@ int zn_address_list_own(union zn_address *out)
                 memcpy(&out[n++], at->ifa_addr, families[i].bytes);
     freeifaddrs(list);
     return n;
+}
+
+bool zn_address_is_own(const union zn_address *a)
+{
+    struct ifaddrs *list = nullptr;
+    bool is_own = false;
+    if (getifaddrs(&list) != 0)
+        return false;
+    for (const struct ifaddrs *at = list; at && !is_own; at = at->ifa_next) {
+        const union zn_address *own = (const union zn_address *)(const void *)at->ifa_addr;
+        if (own && (own->any.sa_family == AF_INET || own->any.sa_family == AF_INET6))
+            is_own = zn_address_same_host(own, a);
+    }
+    freeifaddrs(list);
+    return is_own;
 }

@@ -38,18 +38,11 @@ static int fail(struct zmqnet_diag *diag, int rc)
 
 /* ---- one request ---- */
 
-static bool is_key_problem(enum zmqnet_cause cause)
-{
-    return cause == ZMQNET_CAUSE_MESH || cause == ZMQNET_CAUSE_SECURITY ||
-           cause == ZMQNET_CAUSE_ITS_KEY || cause == ZMQNET_CAUSE_OUR_KEY ||
-           cause == ZMQNET_CAUSE_NO_RIGHT;
-}
-
 static bool is_transient(const zmqnet_result *result)
 {
     switch (result->status) {
     case 0: return result->code == ZMQNET_CODE_NOT_YET;
-    case ZMQNET_ENEVERSENT: return !is_key_problem(result->cause);
+    case ZMQNET_ENEVERSENT: return !zn_cause_is_security(result->cause);
     case ZMQNET_EUNKNOWN: return result->cause != ZMQNET_CAUSE_TOO_OLD;
     case ZMQNET_ENOLEADER:
     case ZMQNET_EFULL: return true;
@@ -95,7 +88,7 @@ static int explain(const zmqnet_result *result, bool is_append, struct zmqnet_di
         return zn_error_set(
             diag, ZMQNET_ESECURITY,
             "the key does not have the right \"operate\", which this request needs");
-    if (rc == ZMQNET_ENEVERSENT && is_key_problem(result->cause))
+    if (rc == ZMQNET_ENEVERSENT && zn_cause_is_security(result->cause))
         return zn_error_set(diag, ZMQNET_ESECURITY, "no replica was reached (%s)", cause);
     if (rc == ZMQNET_ENOLOG)
         return zn_error_set(diag, rc, "there is no such log, or it does not use the service core");

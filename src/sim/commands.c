@@ -49,7 +49,8 @@ static const struct sim_host *choose_local_replica(const struct sim_host *via)
     SIM_EACH_REPLICA (host)
         if (host->listing.listed && host->now.process)
             return host;
-    return NULL;
+    /* The network admits no stranger, so the command must wait for a replica to start. */
+    return sim_world.plan->stranger ? sim_host_of_target(SIM_TARGET_ALL) : NULL;
 }
 
 static struct client client_open(const struct sim_host *via)

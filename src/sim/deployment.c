@@ -243,6 +243,8 @@ void sim_deploy_peers(struct sim_machine *machine)
                 sim_world.plan->shard_replicas);
     if (sim_world.plan->keys)
         write_clients(to);
+    else if (!sim_world.plan->stranger) /* the clients and the console have machines of their own */
+        fputs(",\"security\":\"none\"", to);
     fputc('}', to);
     fclose(to);
     sim_file_write(sim_disk_replace(machine->disk, SIM_PEERS_PATH, false), text, bytes, 0);

@@ -51,6 +51,9 @@
     X(keys, 0, 0, 1)                                                                               \
     /* The operator's commands use a replica's local socket, and no key. Seeds never set it. */    \
     X(local_socket, 0, 0, 1)                                                                       \
+    /* The peers file lacks "security": "none", and the console is a stranger (thief.h). This */   \
+    /* implies clients=0 and local_socket=1. Seeds never set it. */                                \
+    X(stranger, 0, 0, 1)                                                                           \
     /* The machines form a managed cluster, and have no peers file (managed/managed.h). */         \
     /* 1: the program has a log. 2: the program only sends messages. */                            \
     X(managed, 0, 0, 2)                                                                            \

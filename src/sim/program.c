@@ -70,6 +70,8 @@ struct sim_body *sim_program_receive(const struct sim_host *host, const void *da
     sim_free(sent);
     if (body->stolen_from)
         SIM_FAIL(REVOKED_KEY, host, "honours the revoked key of %s", body->stolen_from->name);
+    if (body->is_from_stranger)
+        SIM_FAIL(STRANGER, host, "serves a host that is not in the peers file");
     return body;
 }
 

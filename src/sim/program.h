@@ -19,6 +19,7 @@ struct sim_body {
     size_t bytes;
     /* The host with whose revoked key the body is sent, or NULL. */
     const struct sim_host *stolen_from;
+    bool is_from_stranger;
     struct zmqnet_id entry_id; /* the id under which the body was applied */
     uint64_t entry_index;      /* index of the entry in which the body was applied */
     /* How long `apply` or `query` takes for this body. Applies only while sim_world.has_costs is

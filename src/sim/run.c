@@ -8,6 +8,7 @@
 #include "sim/nemesis.h"
 #include "sim/operator.h"
 #include "sim/service.h"
+#include "sim/thief.h"
 
 /* A step that has to wait delays all later ones, so that faults still strike the recipe that they
  * were planned for. */
@@ -30,9 +31,12 @@ static void *console_main(void *unused)
     sim_nemesis_open();
     sim_thread_start(sim_service_manager_main, NULL);
     sim_operator_start_cluster();
+    uintptr_t stranger = sim_world.plan->stranger ? sim_thief_start_stranger() : 0;
     play(sim_world.plan);
     sim_operator_finish();
     sim_nemesis_finish();
+    if (sim_world.plan->stranger)
+        sim_thief_stop_stranger(stranger);
     /* No replica can catch up while entries arrive faster than it applies them. */
     if (sim_plan_strains_runner(sim_world.plan))
         sim_availability_set_load(SIM_LOAD_NO_CALLS);
@@ -65,6 +69,12 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
         fitted.core = 0;
         fitted.shard_replicas = 0;
         fitted.session_reply_bytes = 0;
+    }
+    if (fitted.keys)
+        fitted.stranger = 0;
+    if (fitted.stranger) {
+        fitted.clients = 0;
+        fitted.local_socket = 1;
     }
     if (fitted.shard_replicas > 0)
         fitted.sharing = SIM_LOGS_MAX;

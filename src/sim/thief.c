@@ -81,7 +81,8 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
 static void attack_as(const struct sim_loot *loot, const char *replica)
 {
     const struct sim_path key = sim_path_of_key("stolen");
-    const struct zmqnet_options options = {.name = replica, .key = key.text, .listen = "0.0.0.0"};
+    const struct zmqnet_options options = {
+        .name = replica, .key = loot->key != 0 ? key.text : nullptr, .listen = "0.0.0.0"};
     const struct zmqnet_call call = {.timeout_ms = ROUND_MS, .quorum = 1};
     const struct zmqnet_raft_call append = {.timeout_ms = ROUND_MS};
     zmqnet_node *node;
@@ -93,6 +94,7 @@ static void attack_as(const struct sim_loot *loot, const char *replica)
         struct sim_body *body = sim_body_new(0);
         void *data = sim_body_encode(body);
         body->stolen_from = loot->owner;
+        body->is_from_stranger = !loot->owner;
         rc = zmqnet_broadcast_async(node, data, body->bytes, &call, ignore_receipt, NULL);
         assert(rc == 0);
         rc = zmqnet_raft_submit_async(node, sim_log_name(0), data, body->bytes, &append,
@@ -116,4 +118,26 @@ void sim_thief_attack(struct sim_loot *loot)
         attack_as(loot, NULL);
     }
     zmqnet_peers_free(&loot->peers);
+}
+
+static bool is_stranger_done;
+
+static void *stranger_main(void *)
+{
+    while (!is_stranger_done) {
+        struct sim_loot loot = {.peers = sim_deploy_load_peers()};
+        size_t victim = sim_random_below(zmqnet_peers_count(loot.peers));
+        attack_as(&loot, nullptr);
+        attack_as(&loot, zmqnet_peers_get(loot.peers, victim)->name);
+        zmqnet_peers_free(&loot.peers);
+    }
+    return nullptr;
+}
+
+uintptr_t sim_thief_start_stranger(void) { return sim_thread_start(stranger_main, nullptr); }
+
+void sim_thief_stop_stranger(uintptr_t thread)
+{
+    is_stranger_done = true;
+    sim_thread_join(thread);
 }

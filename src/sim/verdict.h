@@ -27,6 +27,7 @@
     X(SESSION, "session")                                                                          \
     /* The time of entries follows a majority of the clocks, and only a reset sets it back. */     \
     X(TIME, "time")                                                                                \
+    X(STRANGER, "stranger")                                                                        \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(CLUSTER, "cluster") /* the rules of a managed cluster (managed/managed.h) */                 \
     X(FALSE_ALARM, "false-alarm")                                                                  \

@@ -16,6 +16,7 @@ class WanMesh(netns.NetnsMesh):
         self.address["client"] = f"{netns.NETWORK}.100"
         self._link = (jitter_ms, loss, mbit)
         self._rtt_ms = rtt_ms
+        self.environment["ZMQNET_SECURITY"] = "none"  # the client is not in the peers file
 
     def _build(self):
         for space in self._space.values():

@@ -72,6 +72,7 @@ class Client(contextlib.AbstractContextManager):
         self._context = zmq.Context()
         self.socket = self._context.socket(zmq.REQ if sort in ("req", "correlated") else zmq.DEALER)
         self.socket.linger = 0
+        self.socket.ipv6 = host.startswith("[")
         if sort == "correlated":
             self.socket.req_correlate = 1
             self.socket.req_relaxed = 1

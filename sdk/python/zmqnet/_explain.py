@@ -17,6 +17,10 @@ ADVICE = {
     cause_text(lib.CAUSE_NO_RIGHT): (
         'Use a key whose "may" in the peers file, or whose grant, allows this call'
     ),
+    cause_text(lib.CAUSE_STRANGER): (
+        "Give the mesh keys with `zmqnet keys init`, or admit every client with "
+        '"security": "none" in the replicas\' peers file'
+    ),
     cause_text(lib.CAUSE_LEGACY): (
         "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out"
     ),

@@ -20,7 +20,10 @@ RETRY_SECONDS = 0.5
 
 OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL, lib.ECONFLICT, lib.ECLUSTER)
 IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
-WRONG_KEYS = {cause_text(cause) for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1)}
+WRONG_KEYS = {
+    cause_text(cause)
+    for cause in (*range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1), lib.CAUSE_STRANGER)
+}
 
 
 def is_outage(error: Error) -> bool:

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "base/names.h"
 #include "base/remedy.h"
 #include "base/units.h"
@@ -618,7 +619,7 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     bool needs_person = longest_us >= ZN_HEALTH_PATIENCE_S * ZN_SECOND ||
                         f->health.verdict == ZMQNET_VERDICT_UNAVAILABLE;
     const char *state = "is down, or cannot be reached";
-    if (cause >= ZMQNET_CAUSE_MESH && cause <= ZMQNET_CAUSE_NO_RIGHT) {
+    if (zn_cause_is_security(cause)) {
         state = "refuses the connection for security reasons";
         needs_person = true;
     } else if (zn_survey_is_reached(survey, name)) {

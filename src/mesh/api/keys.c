@@ -66,7 +66,10 @@ static int add_keys(json_t *root, const char *dir, const struct zn_keys_observer
                     struct zmqnet_diag *diag)
 {
     static const char *const lists[] = {"replicas", "clients"};
+    const char *security = json_string_value(json_object_get(root, "security"));
     int rc = 0;
+    if (security && strcmp(security, "none") == 0) /* it would contradict the keys */
+        json_object_del(root, "security");
     if (!json_object_get(root, "clients") &&
         json_object_set_new(root, "clients",
                             json_pack("[{s:s,s:s}]", "name", "client", "may", "operate")) != 0)
@@ -155,3 +158,5 @@ int zmqnet_keys_init(const char *peers_path, const char *dir, struct zmqnet_diag
 {
     return zn_keys_init(peers_path, dir, NULL, diag);
 }
+
+bool zn_keys_are_waived(const zmqnet_peers *peers) { return peers->admits_all; }

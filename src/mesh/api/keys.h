@@ -17,4 +17,8 @@ struct zn_keys_observer {
 int zn_keys_init(const char *peers_path, const char *dir, const struct zn_keys_observer *observer,
                  struct zmqnet_diag *diag);
 
+/* Returns whether the file says "security": "none". zmqnet_peers_security() does not tell that
+ * from the mere absence of keys. */
+[[nodiscard]] bool zn_keys_are_waived(const zmqnet_peers *peers);
+
 #endif

@@ -72,8 +72,11 @@ void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *na
 /* ---- receiving ---- */
 
 /* Why a peer has refused our HELLO. Other codes come from a later version or an impostor. */
-static enum zmqnet_cause refusal_of(int code)
+static enum zmqnet_cause refusal_of(const struct zn_msg *msg)
 {
+    int code = msg->code;
+    if (code == ZMQNET_CAUSE_OUR_KEY && msg->incarnation == 0) /* a stranger is told nothing */
+        return ZMQNET_CAUSE_STRANGER;
     switch (code) {
     case ZMQNET_CAUSE_NAME:
     case ZMQNET_CAUSE_OURSELVES:
@@ -103,7 +106,7 @@ enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const st
     if (mesh != 0 && msg->mesh_hash != 0 && msg->mesh_hash != mesh)
         return ZMQNET_CAUSE_MESH;
     if (is_answer && msg->code != 0)
-        return is_relayed_cause(m, msg) ? (enum zmqnet_cause)msg->code : refusal_of(msg->code);
+        return is_relayed_cause(m, msg) ? (enum zmqnet_cause)msg->code : refusal_of(msg);
     if (is_answer && strcmp(msg->sender, m->peers[peer].name) != 0)
         return ZMQNET_CAUSE_NAME;
     if (!is_answer && msg->target[0] != '\0' && strcmp(msg->target, m->self_name) != 0)

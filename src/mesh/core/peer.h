@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_CORE_PEER_H
 #define ZN_MESH_CORE_PEER_H
 
+#include "base/errors.h"
 #include "mesh/core/coordinator.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/failure_detector.h"
@@ -85,13 +86,11 @@ static inline bool zn_peer_answers(const struct zn_peer *p)
     return zn_peer_is_up(p) || p->state == ZMQNET_STATE_CLOSING;
 }
 
-/* Was the connection refused because of a key or the mesh name? Only a configuration change helps,
+/* Was the connection refused for security reasons? Only a configuration change helps,
  * so clients do not wait for such a peer. */
 static inline bool zn_peer_rejects_us(const struct zn_peer *p)
 {
-    return p->state == ZMQNET_STATE_DOWN &&
-           (p->cause == ZMQNET_CAUSE_MESH || p->cause == ZMQNET_CAUSE_SECURITY ||
-            p->cause == ZMQNET_CAUSE_ITS_KEY || p->cause == ZMQNET_CAUSE_OUR_KEY);
+    return p->state == ZMQNET_STATE_DOWN && zn_cause_is_security(p->cause);
 }
 
 /* Initializes a free slot for a replica. `name` must be interned. */

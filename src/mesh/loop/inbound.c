@@ -5,6 +5,7 @@
  * The mesh counts malformed messages under the name of the error. The sender gets an answer,
  * because a client would otherwise wait for ever.
  */
+#include "base/remedy.h"
 #include "mesh/loop/node.h"
 #include "mesh/transport/limits.h"
 
@@ -77,6 +78,32 @@ static void pass_to_manager(zmqnet_node *node, const struct zn_event *event,
     node->manager->message(node->manager->arg, &message);
 }
 
+/* A replica may connect from any address, and the mesh dials back before it believes the HELLO. A
+ * replica on a plain ZeroMQ socket may send a REQUEST first, and the mesh then asks for a HELLO. */
+static bool may_be_from_replica(const struct zn_msg *msg)
+{
+    return (msg->kind == ZN_HELLO && msg->sender[0] != '\0') || msg->kind == ZN_REQUEST ||
+           msg->kind == ZN_REPLY;
+}
+
+/* A HELLO is refused with OUR_KEY, on which every release ends its calls with a security error. */
+static void refuse_stranger(zmqnet_node *node, zn_return_address from, const struct zn_msg *msg)
+{
+    static const char text[] = ZN_STRANGER_TEXT;
+    struct zn_blob body = {.refs = 1, .data = (uint8_t *)(uintptr_t)text, .bytes = sizeof text - 1};
+    struct zn_msg refusal = {.type = ZN_ERROR, .kind = msg->kind, .body = &body};
+    if (msg->kind == ZN_HELLO) {
+        refusal.code = ZMQNET_CAUSE_OUR_KEY;
+    } else if (msg->kind != ZN_LEGACY) {
+        refusal.kind = ZN_REPLY;
+        refusal.id = msg->id;
+        refusal.code = ZMQNET_ESECURITY;
+    }
+    if (msg->kind != ZN_BYE)
+        (void)!zn_transport_send(node->transport, from, &refusal);
+    zn_transport_report_stranger(node->transport, zn_return_connection(from));
+}
+
 /* Returns whether the bytes are a valid message of a replica or a client. */
 static bool message(void *arg, zn_return_address from, const uint8_t *bytes, size_t n)
 {
@@ -94,6 +121,17 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
         return false;
     }
     enum zn_refusal error = zn_wire_read(node->decoder, bytes, n, &msg);
+    enum zn_admission admission =
+        zn_transport_admission(node->transport, zn_return_connection(from));
+    if (admission != ZN_ADMISSION_GRANTED && error == ZN_REFUSED_NOT &&
+        !may_be_from_replica(&msg)) {
+        if (admission == ZN_ADMISSION_PENDING)
+            zn_transport_defer(node->transport, from, bytes, n);
+        else
+            refuse_stranger(node, from, &msg);
+        zn_blob_drop(&msg.body);
+        return false;
+    }
     bool is_guest = event.principal.proof >= ZN_PROOF_INVITED;
     if (node->follow.is_on && error == ZN_REFUSED_NOT)
         zn_follow_receive(node, from, &msg);

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/array.h"
 #include "base/errors.h"
@@ -28,10 +29,12 @@
 #include "mesh/transport/limits.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/environment.h"
 #include "os/fork.h"
 #include "os/fs.h"
 #include "os/memory.h"
 #include "os/poller.h"
+#include "os/program.h"
 #include "os/thread.h"
 
 /* Held while a client is reopened, and during fork(), so that a grandchild never inherits a
@@ -111,6 +114,7 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .keys = node->keys,
         .self = node->self,
         .listen = listen,
+        .admits_all = node->admits_all,
         .data_dir = node->data_dir,
         .local_replica = *node->local_replica ? node->local_replica : NULL,
         /* The mesh answers a message above message_max with an error. */
@@ -268,6 +272,27 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
     return 0;
 }
 
+/* Clients ignore the variable, so that a program can have one environment for a replica without
+ * keys and for a client of a mesh with keys. */
+static int read_security_variable(zmqnet_node *node, struct zmqnet_diag *diag)
+{
+    struct zn_environment environment = {.entries = zn_program_environment()};
+    char value[PATH_MAX];
+    if (node->self < 0)
+        return 0;
+    if (!zn_environment_text(&environment, "ZMQNET_SECURITY", value)) {
+        if (environment.error.code != 0)
+            *diag = environment.error;
+        return environment.error.code;
+    }
+    if (strcasecmp(value, "none") != 0)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the only value of ZMQNET_SECURITY is none, which admits every client. "
+                            "Correct the variable or unset it. Keys are set up in the peers file");
+    node->admits_all = true;
+    return zn_node_check_security(node, node->file, diag);
+}
+
 /* What the loop shares with other threads. */
 static void shared_open(zmqnet_node *node)
 {
@@ -323,6 +348,8 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
     int rc = contact ? pin_self(node, contact, diag) : 0;
     if (rc == 0)
         rc = options_read(node, o, diag);
+    if (rc == 0)
+        rc = read_security_variable(node, diag);
     if (rc == 0 && !keys)
         rc = zn_node_read_keys(node, node->file, o->key, &node->keys, diag);
     if (rc == 0)

@@ -198,6 +198,7 @@ struct zmqnet_node {
     struct zn_relays relays;
     struct zn_follow follow;
     bool is_suspended; /* see zn_node_suspend() */
+    bool admits_all;   /* ZMQNET_SECURITY is none */
     bool has_logs;     /* the program has opened a log; constant while the node runs */
     struct zn_burst burst;
     struct zn_revoked revoked;
@@ -253,7 +254,10 @@ void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id
                     const char *text);
 
 /* update.c */
-/* Logs a warning if the mesh has no keys and other machines can reach this replica's listener. */
+/* Returns 0, or ZMQNET_ECONFIG if this file requires keys although ZMQNET_SECURITY is none. */
+[[nodiscard]] int zn_node_check_security(const zmqnet_node *node, const zmqnet_peers *file,
+                                         struct zmqnet_diag *diag);
+/* Logs a warning if the replica admits every client, and other machines can reach its listener. */
 void zn_node_warn_if_open(const zmqnet_node *node);
 /* Switches to a new peers file. Must be called from the loop, outside a step. Returns the same
  * codes as zmqnet_peers_update(). After an error nothing has changed. */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/id.h"
+#include "base/remedy.h"
 
 static const struct {
     const char *id;
@@ -78,6 +79,9 @@ void zn_node_notify(zmqnet_node *node, const struct zn_notification *n)
         n->cause == ZMQNET_CAUSE_LARGE_LOST;
     if (n->id == ZN_NOTIFICATION_DELIVERY_FAILED)
         log_failed(node, level, n);
+    else if (n->id == ZN_NOTIFICATION_BAD_INPUT && n->counter == ZN_COUNT_stranger)
+        zn_logger_write(&node->logger, level, "client.refused",
+                        "address=%s count=%" PRIu64 " " ZN_STRANGER_TEXT, address, n->count);
     else if (n->id == ZN_NOTIFICATION_BAD_INPUT)
         zn_logger_write(&node->logger, level, id, "reason=%s count=%llu%s%s%s%s",
                         zn_counter_name(n->counter), (unsigned long long)n->count,

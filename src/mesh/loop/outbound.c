@@ -101,12 +101,28 @@ static void send_to_all(zmqnet_node *node, const struct zn_action *first, size_t
     }
 }
 
+static bool is_admitted(const zmqnet_node *node, zn_return_address to)
+{
+    return zn_transport_admission(node->transport, zn_return_connection(to)) ==
+           ZN_ADMISSION_GRANTED;
+}
+
+/* The mesh sends nothing but refusals to a connection that is not admitted. They lose all that
+ * describes this replica, such as its name, its hashes and the states of its links. */
 static void send_one(zmqnet_node *node, struct zn_action *a)
 {
     struct zn_blob text_blob = {.refs = 1};
     char text[ZN_BODY_OVERHEAD / 2];
+    const char *name = node->name;
+    if (a->msg.type == ZN_ERROR && !is_admitted(node, a->to)) {
+        name = "the replica";
+        a->msg = (struct zn_msg){.type = ZN_ERROR,
+                                 .kind = a->msg.kind,
+                                 .id = a->msg.kind == ZN_REPLY ? a->msg.id : (struct zmqnet_id){},
+                                 .code = a->msg.code};
+    }
     if (a->msg.type == ZN_ERROR || a->msg.kind == ZN_LEGACY)
-        text_fill(node->name, &a->msg, &text_blob, text, sizeof text);
+        text_fill(name, &a->msg, &text_blob, text, sizeof text);
     if (a->msg.kind == ZN_LEGACY) /* the program knows three fields only */
         a->msg = (struct zn_msg){.type = a->msg.type, .sender = a->msg.sender, .body = a->msg.body};
     if (a->msg.status)

@@ -40,12 +40,24 @@ static int describe_fault(const zmqnet_node *node, enum zn_update_fault fault, c
     return zn_error_set(diag, ZMQNET_ENOMEM, "%s", zmqnet_error_text(ZMQNET_ENOMEM));
 }
 
+int zn_node_check_security(const zmqnet_node *node, const zmqnet_peers *file,
+                           struct zmqnet_diag *diag)
+{
+    if (!node->admits_all || file->security != ZMQNET_SECURITY_REQUIRED)
+        return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "ZMQNET_SECURITY=none would admit every client, but %s requires keys. "
+                        "Start the replica without that variable",
+                        file->managed.is_on ? "a replica without a peers file" : "the peers file");
+}
+
 void zn_node_warn_if_open(const zmqnet_node *node)
 {
-    if (node->peers->security == ZMQNET_SECURITY_NONE && !zn_transport_is_local(node->transport))
+    if ((node->admits_all || node->peers->admits_all) && !zn_transport_is_local(node->transport))
         zn_logger_write(&node->logger, ZMQNET_LEVEL_WARN, "mesh.open",
-                        "the mesh has no keys, so anyone who can reach this port can read and send "
-                        "messages. To create keys, run `zmqnet keys init`");
+                        "%s, so anyone who can reach this port can read and send messages",
+                        node->admits_all ? "ZMQNET_SECURITY is none"
+                                         : "the peers file says \"security\": \"none\"");
 }
 
 static void log_change(const zmqnet_node *node, const zmqnet_peers *last)
@@ -58,12 +70,14 @@ static void log_change(const zmqnet_node *node, const zmqnet_peers *last)
         !zn_set_has(&last->unlisted, node->self))
         zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
                         (unsigned)(now->hash >> 32));
-    if (node->self < 0 ||
-        strcmp(now->replicas[node->self].endpoint, last->replicas[node->self].endpoint) == 0)
+    if (node->self < 0)
         return;
-    zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.moved", "address=%s",
-                    now->replicas[node->self].endpoint);
-    zn_node_warn_if_open(node);
+    const char *endpoint = now->replicas[node->self].endpoint;
+    bool has_moved = strcmp(endpoint, last->replicas[node->self].endpoint) != 0;
+    if (has_moved)
+        zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.moved", "address=%s", endpoint);
+    if (has_moved || now->admits_all != last->admits_all)
+        zn_node_warn_if_open(node);
 }
 
 static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet_peers *placed)
@@ -93,8 +107,8 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     bool reloading = node->reloading;
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);
-    int rc = 0;
-    if (node->module)
+    int rc = zn_node_check_security(node, r->file, r->diag);
+    if (rc == 0 && node->module)
         rc = node->module->check_file(node->module->arg, r->file, r->force, r->diag);
     if (rc == 0 && self >= 0)
         rc = zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);

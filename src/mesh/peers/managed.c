@@ -81,7 +81,7 @@ bool zn_managed_read(const json_t *object, zmqnet_peers *peers)
     managed->retires_strangers = zn_json_is_set(object, "retires_strangers");
     /* The permissions of a managed file are checked when its secret key is read, and that happens
      * only if keys are required. */
-    if (peers->security == ZMQNET_SECURITY_MOVING)
+    if (peers->security == ZMQNET_SECURITY_MOVING || peers->admits_all)
         return false;
     for (size_t i = 0; i < json_array_size(joining); i++) {
         int index = zmqnet_peers_find(peers, json_string_value(json_array_get(joining, i)));

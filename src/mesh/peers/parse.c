@@ -560,14 +560,22 @@ static void read_security(const struct reader *r)
 {
     const char *text = get_text(r, "security");
     bool moving = text && strcmp(text, "moving") == 0;
+    bool required = text && strcmp(text, "required") == 0;
+    bool none = text && strcmp(text, "none") == 0;
     size_t keyed = 0;
     for (size_t i = 0; i < r->peers->n; i++)
         keyed += r->peers->replicas[i].owner.keys.n > 0;
-    if (get(r, "security") && !moving && (!text || strcmp(text, "required") != 0))
-        refuse(r, "security", "is not a valid value. Use \"required\" or \"moving\"");
+    bool has_keys = keyed > 0 || r->peers->clients_n > 0;
+    if (get(r, "security") && !moving && !required && !none)
+        refuse(r, "security", "is not a valid value. Use \"required\", \"moving\" or \"none\"");
+    if (none && has_keys)
+        refuse(r, "security",
+               "contradicts the keys in this file. Remove \"security\" to use the keys, or remove "
+               "the keys and \"clients\" to admit every client");
+    r->peers->admits_all = none;
     if (moving)
         r->peers->security = ZMQNET_SECURITY_MOVING;
-    else if (text || keyed > 0 || r->peers->clients_n > 0)
+    else if (!none && (text || has_keys))
         r->peers->security = ZMQNET_SECURITY_REQUIRED;
     else
         r->peers->security = ZMQNET_SECURITY_NONE;

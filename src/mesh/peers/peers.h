@@ -121,6 +121,9 @@ struct zmqnet_peers {
     /* The hash of `mesh` (docs/reference/wire.md); 0: the mesh has no name. */
     uint64_t mesh_hash;
     enum zmqnet_security security;
+    /* The file says "security": "none", so clients on any host are admitted. No hash covers this,
+     * because replicas need not agree on it. */
+    bool admits_all;
     size_t clients_n;
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
     size_t logs_n;

@@ -172,6 +172,15 @@ void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c)
         zn_list_remove(&t->reading, ZN_CHAIN(t->readers, links), c->bucket);
 }
 
+static void discard_deferred(struct zn_deferred *deferred)
+{
+    for (struct zn_deferred_message *m = deferred->first, *next; m; m = next) {
+        next = m->next;
+        free(m);
+    }
+    *deferred = (struct zn_deferred){};
+}
+
 void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
 {
     assert(c->state != ZN_CONN_FREE);
@@ -182,6 +191,7 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
     zn_curve_end(&c->curve);
     t->load_bytes += c->charged;
     free(c->held);
+    discard_deferred(&c->deferred);
     free(c->envelopes.ring);
     zn_chunks_free(&c->chunks);
     zn_output_clear(&c->output);
@@ -210,6 +220,7 @@ void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent)
     c->held = NULL;
     c->held_bytes = 0;
     c->held_capacity = 0;
+    discard_deferred(&c->deferred);
     zn_chunks_free(&c->chunks);
     if (silent)
         zn_output_clear(&c->output);
@@ -250,6 +261,7 @@ bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 {
     size_t bytes =
         c->held_capacity + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
+    bytes += c->deferred.memory;
     if (c->role == ZN_ROLE_NONE || c->role == ZN_ROLE_REPLICA)
         bytes = 0;
     assert(t->client_bytes >= c->charged);

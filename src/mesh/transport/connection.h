@@ -23,6 +23,21 @@ enum zn_conn_state {
     ZN_CONN_LINGERING, /* flushes its output and discards input */
 };
 
+/* A message that waits for the decision about its connection (zn_transport_defer()). */
+struct zn_deferred_message {
+    struct zn_deferred_message *next;
+    zn_return_address from;
+    size_t bytes;
+    uint8_t data[];
+};
+
+/* While a connection has deferred messages, it is open, but is not read. */
+struct zn_deferred {
+    struct zn_deferred_message *first, *last;
+    size_t memory;
+    uint64_t since_us; /* when the first message arrived */
+};
+
 /* A connection. In a free slot only `number`, `state`, `dirty` and `links` have a meaning. */
 struct zn_conn {
     /* The connection's id: its slot in the low bits, and above them a count of the slot's
@@ -55,12 +70,14 @@ struct zn_conn {
      * read. */
     bool readable;
     struct zn_links reading;
-    /* Fires when the handshake times out, when lingering ends, or when the next chunk may be sent.
-     * Its tag is the connection's slot. */
+    /* Fires when the handshake times out, when lingering ends, when the next chunk may be sent, or
+     * when its admission may have been decided. Its tag is the connection's slot. */
     struct zn_timer timer;
     struct zn_zmtp zmtp;
     struct zn_curve curve;         /* the CURVE state, which zmtp.keys points to */
     struct zn_principal principal; /* the remote side, as authenticated by its key */
+    enum zn_admission admission;
+    struct zn_deferred deferred;
 
     uint8_t *held; /* a partial frame, of which held_bytes out of `wanted` bytes have arrived */
     size_t held_bytes, held_capacity, wanted;

@@ -218,21 +218,37 @@ static void set_port(union zn_address *a, uint16_t port)
         a->v4.sin_port = htons(port);
 }
 
+void zn_dialer_read_host(struct zn_transport *t, int peer)
+{
+    const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
+    struct zn_dialer *d = &t->dialers[peer];
+    union zn_address found[ZN_ADDRESSES_MAX];
+    int n = r->name ? zn_address_find(r->host, r->port, true, found) : 0;
+    d->is_numeric = n > 0;
+    if (d->is_numeric)
+        set_addresses(d, found, n);
+}
+
 /* Returns true if the host is numeric. Otherwise a lookup runs, if the system allows one. */
 static bool resolve(struct zn_transport *t, struct zn_dialer *d, int peer)
 {
     const struct zmqnet_replica *r = &t->config.peers->replicas[peer].shown;
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = zn_token_dial(t, peer)};
-    union zn_address found[ZN_ADDRESSES_MAX];
-    int n = zn_address_find(r->host, r->port, true, found);
-    if (n > 0) {
-        set_addresses(d, found, n);
-    } else if (d->lookup_fd < 0) { /* a second lookup would be no faster */
+    zn_dialer_read_host(t, peer);
+    if (!d->is_numeric && d->lookup_fd < 0) { /* a second lookup would be no faster */
+        d->lookups.began_us = t->now_us;
         d->lookup_fd = zn_lookup_begin(r->host, r->port);
         if (d->lookup_fd >= 0)
             zn_poller_control(t->epoll_fd, EPOLL_CTL_ADD, d->lookup_fd, &event);
     }
-    return n > 0;
+    return d->is_numeric;
+}
+
+void zn_dialer_refresh(struct zn_transport *t, int peer)
+{
+    struct zn_dialer *d = &t->dialers[peer];
+    if (d->lookups.began_us == 0 || t->now_us - d->lookups.began_us >= ZN_REFRESH_US)
+        resolve(t, d, peer);
 }
 
 void zn_dialer_prefetch(struct zn_transport *t, int peer)
@@ -304,6 +320,8 @@ void zn_dialer_resolved(struct zn_transport *t, int peer)
     if (n < 0)
         return;
     zn_dialer_end_lookup(t, d);
+    d->lookups.answered_us = d->lookups.began_us;
+    d->lookups.has_succeeded = n > 0;
     if (n > 0)
         set_addresses(d, found, n);
     if (n > 0 && d->state != ZN_DIALER_IDLE)
@@ -416,6 +434,8 @@ void zn_dialer_relocated(struct zn_transport *t, int peer, const struct zmqnet_r
         d->addresses_n = 0;
         d->was_local = false;
         d->worked.any.sa_family = AF_UNSPEC;
+        d->lookups = (struct zn_lookups){};
+        zn_dialer_read_host(t, peer);
     }
     zn_dialer_end_lookup(t, d);
     cancel_attempts(t, d, peer);

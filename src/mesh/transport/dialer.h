@@ -15,6 +15,13 @@ enum zn_dialer_state {
     ZN_DIALER_TRYING, /* connecting; when the timer fires, the next address is tried too */
 };
 
+/* The lookups of a peer's host name. */
+struct zn_lookups {
+    uint64_t began_us;    /* when the latest lookup began; 0: there was none */
+    uint64_t answered_us; /* the began_us of the latest lookup that has ended */
+    bool has_succeeded;   /* that lookup has found an address */
+};
+
 struct zn_dialer {
     enum zn_dialer_state state;
     /* Begins the next round, or tries the next address. Its tag is zn_token_dial(). */
@@ -27,6 +34,8 @@ struct zn_dialer {
     /* The addresses that the peer's host name resolved to. They are kept until a lookup returns new
      * addresses. */
     union zn_address addresses[ZN_ADDRESSES_MAX];
+    bool is_numeric; /* the host needs no lookup, so `addresses` never changes */
+    struct zn_lookups lookups;
     union zn_address worked; /* the address of the last successful dial; AF_UNSPEC: none */
     /* The peer has been reached through the local socket, so it will probably be back there. */
     bool was_local;
@@ -46,6 +55,10 @@ struct zn_dialer {
     struct zn_mtu_probe probe;
 };
 
+/* Sets `is_numeric`, and `addresses` if the peer's host needs no lookup. */
+void zn_dialer_read_host(struct zn_transport *t, int peer);
+/* Looks the peer's name up, unless a lookup is running or began less than ZN_REFRESH_US ago. */
+void zn_dialer_refresh(struct zn_transport *t, int peer);
 void zn_dialer_timer(struct zn_transport *t, int peer);
 void zn_dialer_resolved(struct zn_transport *t, int peer);
 /* Resolves the name of a peer that need not be dialled now, so that its addresses are known if the

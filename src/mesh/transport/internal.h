@@ -8,6 +8,7 @@
  *   receive.c     from the bytes of a connection to the sink; fairness between clients
  *   send.c        from a message to the bytes of a connection; backpressure
  *   listener.c    listening sockets; accepting
+ *   admission.c   which hosts may be clients without a key
  *   dialer.c      connecting to peers
  *   local.c       asks the replica at a local socket for its peers file
  *   exchange.c    one message and its answer, without a node; connecting to a local socket

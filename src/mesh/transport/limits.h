@@ -57,6 +57,11 @@
 #define ZN_NEXT_ADDRESS_US (250 * ZN_MS)
 /* The timeout for resolving the name of a peer. */
 #define ZN_LOOKUP_US (5 * ZN_SECOND)
+/* How long the result of a lookup admits clients without a key, before the name is looked up
+ * again. */
+#define ZN_ADDRESS_TRUSTED_US ZN_SECOND
+/* Clients cause at most one lookup of each name in this time. */
+#define ZN_REFRESH_US (250 * ZN_MS)
 /* The first and the longest delay of the exponential back-off between rounds of dialling a peer. */
 #define ZN_BACKOFF_FIRST_US (50 * ZN_MS)
 #define ZN_BACKOFF_LAST_US (2 * ZN_SECOND)

@@ -21,11 +21,10 @@
 /* ---- where to listen ---- */
 
 /* Other replicas connect to the host in the peers file. A name may mean another address on this
- * machine than elsewhere, so for a name the replica listens on all addresses. */
+ * machine than elsewhere, so for any name but localhost the replica listens on all addresses. */
 static int find_default(const struct zmqnet_replica *self, union zn_address out[ZN_ADDRESSES_MAX])
 {
-    bool local = strcmp(self->host, "localhost") == 0;
-    int n = zn_address_find(self->host, self->port, !local, out);
+    int n = zn_address_find(self->host, self->port, true, out);
     if (n == 0)
         n = zn_address_find("0.0.0.0", self->port, true, out) +
             zn_address_find("::", self->port, true, out + 1);
@@ -41,18 +40,10 @@ static int choose(const char *listen, const struct zmqnet_replica *self,
         return find_default(self, out);
     if (zn_host_port_read_option("listen", listen, ZN_HOST_LISTEN, &given, diag) != 0)
         return ZMQNET_EINVAL;
-    return zn_address_find(given.host, given.port != 0 ? given.port : self->port,
-                           strcmp(given.host, "localhost") != 0, out);
+    return zn_address_find(given.host, given.port != 0 ? given.port : self->port, true, out);
 }
 
 /* ---- listening ---- */
-
-static bool is_loopback(const union zn_address *a)
-{
-    if (a->any.sa_family == AF_INET)
-        return ntohl(a->v4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-    return IN6_IS_ADDR_LOOPBACK(&a->v6.sin6_addr);
-}
 
 /* The kernel allows two listeners at 0.0.0.0:3264 and 127.0.0.1:3264 only if both share the
  * port. */
@@ -132,7 +123,7 @@ int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
     for (int i = 0; i < n && t->next.n < ZN_LISTENERS_MAX; i++) {
         int fd = listen_at(&at[i], t->listeners.n > 0);
         if (fd >= 0) {
-            t->next.open = t->next.open || !is_loopback(&at[i]);
+            t->next.open = t->next.open || !zn_address_is_loopback(&at[i]);
             t->next.fds[t->next.n++] = fd;
         } else if (error == 0 || fd == -EADDRINUSE) {
             error = -fd;

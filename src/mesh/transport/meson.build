@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'admission.c': ['cold'],
   'chunks.c': [],
   'connection.c': [],
   'dialer.c': ['cold'],

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mesh/transport/admission.h"
 #include "mesh/transport/chunks.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/dialer.h"
@@ -59,17 +60,79 @@ static bool evict_client(struct zn_transport *t, const struct zn_conn *c)
 
 /* The first valid message promotes an unauthenticated connection to a client, within
  * clients_max. */
-static void message(struct zn_transport *t, struct zn_conn *c, zn_return_address from)
+static void deliver(struct zn_transport *t, struct zn_conn *c, zn_return_address from,
+                    const uint8_t *data, size_t bytes)
 {
-    const struct zn_zmtp_input *in = &t->input;
-    bool valid = t->config.sink.message(t->config.sink.arg, from, in->data, in->bytes);
+    bool valid = t->config.sink.message(t->config.sink.arg, from, data, bytes);
     if (!valid || !zn_conn_find(t, zn_return_connection(from)) ||
-        c->role != ZN_ROLE_UNAUTHENTICATED)
+        c->role != ZN_ROLE_UNAUTHENTICATED || c->admission != ZN_ADMISSION_GRANTED)
         return;
     if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max || evict_client(t, c))
         zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
     else
         refuse(t, c, ZN_REFUSED_clients_full);
+}
+
+static void defer(struct zn_transport *t, struct zn_conn *c, zn_return_address from,
+                  const uint8_t *data, size_t bytes)
+{
+    struct zn_deferred *deferred = &c->deferred;
+    struct zn_deferred_message *m = malloc(sizeof *m + bytes);
+    if (!m) {
+        zn_conn_abort(c);
+        return;
+    }
+    *m = (struct zn_deferred_message){.from = from, .bytes = bytes};
+    memcpy(m->data, data, bytes);
+    if (deferred->first) {
+        deferred->last->next = m;
+    } else {
+        deferred->first = m;
+        deferred->since_us = t->now_us;
+    }
+    deferred->last = m;
+    deferred->memory += sizeof *m + bytes;
+    if (!zn_conn_charge(t, c))
+        zn_conn_abort(c);
+    zn_conn_dirty(t, c); /* the flush stops the reading */
+}
+
+void zn_transport_defer(struct zn_transport *t, zn_return_address from, const uint8_t *data,
+                        size_t bytes)
+{
+    struct zn_conn *c = zn_conn_find(t, zn_return_connection(from));
+    assert(c && c->admission == ZN_ADMISSION_PENDING);
+    defer(t, c, from, data, bytes);
+}
+
+void zn_receive_deferred(struct zn_transport *t, struct zn_conn *c)
+{
+    zn_connection number = c->number;
+    if (c->admission != ZN_ADMISSION_GRANTED)
+        zn_admission_decide(t, c, c->deferred.since_us);
+    if (c->admission == ZN_ADMISSION_PENDING)
+        return;
+    struct zn_deferred_message *m = c->deferred.first;
+    c->deferred = (struct zn_deferred){};
+    zn_conn_dirty(t, c); /* the flush resumes the reading */
+    for (struct zn_deferred_message *next; m; m = next) {
+        next = m->next;
+        if (zn_conn_find(t, number))
+            deliver(t, c, m->from, m->data, m->bytes);
+        free(m);
+    }
+}
+
+static void message(struct zn_transport *t, struct zn_conn *c, zn_return_address from)
+{
+    const struct zn_zmtp_input *in = &t->input;
+    if (c->deferred.first) { /* messages stay in order */
+        defer(t, c, from, in->data, in->bytes);
+        return;
+    }
+    if (c->admission != ZN_ADMISSION_GRANTED)
+        zn_admission_decide(t, c, t->now_us);
+    deliver(t, c, from, in->data, in->bytes);
 }
 
 static void frame(struct zn_transport *t, struct zn_conn *c)
@@ -138,6 +201,7 @@ static void opened(struct zn_transport *t, struct zn_conn *c)
     zn_conn_answer(t, c);
     zn_timer_clear(&t->timers, &c->timer);
     c->state = ZN_CONN_OPEN;
+    zn_admission_begin(t, c);
     if (c->peer >= 0)
         zn_dialer_opened(t, c);
 }

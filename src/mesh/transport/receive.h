@@ -22,5 +22,7 @@ void zn_receive_later(struct zn_transport *t, struct zn_conn *c);
 /* Reads the queued connections round-robin, one quantum per owner, for about ZN_TURN_CLIENTS_US.
  * The remaining connections wait for the next turn. `since_us` is the current time. */
 void zn_receive_clients(struct zn_transport *t, uint64_t since_us);
+/* Passes the deferred messages to the sink, unless the connection's admission is still pending. */
+void zn_receive_deferred(struct zn_transport *t, struct zn_conn *c);
 
 #endif

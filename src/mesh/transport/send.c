@@ -226,7 +226,7 @@ static void watch(struct zn_transport *t, struct zn_conn *c)
     struct epoll_event event = {.data.u64 = zn_conn_slot(c->number)};
     if (wants_write(c))
         event.events |= EPOLLOUT;
-    if (!throttled)
+    if (!throttled && !c->deferred.first)
         event.events |= EPOLLIN;
     if (event.events != c->events)
         zn_poller_control(t->epoll_fd, EPOLL_CTL_MOD, c->fd, &event);

@@ -9,6 +9,7 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "mesh/core/limits.h"
+#include "mesh/transport/admission.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/dialer.h"
 #include "mesh/transport/internal.h"
@@ -51,6 +52,7 @@ static int tables_open(struct zn_transport *t, const struct zn_transport_config 
         t->dialers[i].lookup_fd = -1;
         zn_timer_init(&t->dialers[i].probe.timer, zn_token_dial(t, i));
         t->dialers[i].probe.fd = -1;
+        zn_dialer_read_host(t, i);
     }
     if (!t->conns || !t->dirty)
         return ZMQNET_ENOMEM;
@@ -144,7 +146,8 @@ void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
     for (uint32_t i = 0; i < t->slots_used; i++) {
         struct zn_conn *c = &t->conns[i];
         c->curve.own = keys; /* a handshake may be in progress */
-        if (c->state == ZN_CONN_OPEN && !zn_security_reauthorize(t, c))
+        if (c->state == ZN_CONN_OPEN &&
+            (!zn_security_reauthorize(t, c) || zn_admission_is_withdrawn(t, c)))
             zn_conn_lost(t, c);
     }
 }
@@ -156,6 +159,19 @@ void zn_transport_drop(struct zn_transport *t, zn_connection number)
     struct zn_conn *c = zn_conn_find(t, number);
     if (c)
         zn_conn_linger(t, c, false);
+}
+
+enum zn_admission zn_transport_admission(const struct zn_transport *t, zn_connection number)
+{
+    const struct zn_conn *c = zn_conn_find(t, number);
+    return c ? c->admission : ZN_ADMISSION_REFUSED;
+}
+
+void zn_transport_report_stranger(struct zn_transport *t, zn_connection number)
+{
+    const struct zn_conn *c = zn_conn_find(t, number);
+    if (c)
+        zn_conn_refused(t, c, ZN_REFUSED_stranger);
 }
 
 void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, uint64_t origin)
@@ -172,6 +188,7 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
         return;
     }
     zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
+    c->admission = ZN_ADMISSION_GRANTED;
     c->is_link = t->config.self >= 0;
     if (t->dialers[peer].good_us == 0)
         t->dialers[peer].good_us = t->now_us;
@@ -183,6 +200,10 @@ void zn_transport_prove(struct zn_transport *t, int peer, zn_connection number, 
 
 static void conn_timer(struct zn_transport *t, struct zn_conn *c)
 {
+    if (c->deferred.first) {
+        zn_receive_deferred(t, c);
+        return;
+    }
     if (c->state == ZN_CONN_OPEN) {
         zn_conn_dirty(t, c); /* the pacing delay is over */
         return;
@@ -242,6 +263,12 @@ static void conn_event(struct zn_transport *t, struct zn_conn *c, uint32_t event
     zn_receive(t, c, &left);
 }
 
+static void lookup_event(struct zn_transport *t, int peer)
+{
+    zn_dialer_resolved(t, peer);
+    zn_admission_wake(t);
+}
+
 bool zn_transport_expect(struct zn_transport *t, struct epoll_event *event)
 {
     const struct zn_conn *c = zn_conn_find(t, t->last_read);
@@ -266,7 +293,7 @@ void zn_transport_turn(struct zn_transport *t, uint64_t now_us, const struct epo
         if (token < t->slots_max)
             conn_event(t, &t->conns[token], events[i].events);
         else if (token < zn_token_listener(t, 0))
-            zn_dialer_resolved(t, (int)(token - zn_token_dial(t, 0)));
+            lookup_event(t, (int)(token - zn_token_dial(t, 0)));
         else if (token < zn_token_listener(t, ZN_LISTENERS_MAX + t->locals_n))
             zn_listener_accept(t, (int)(token - zn_token_listener(t, 0)));
     }

@@ -29,6 +29,13 @@
 #include "mesh/curve/pair.h"
 #include "os/address.h"
 
+/* Whether the other side of a connection may be served (admission.c). */
+enum zn_admission : uint8_t {
+    ZN_ADMISSION_PENDING, /* it has no key, and the names of the peers file are being looked up */
+    ZN_ADMISSION_GRANTED,
+    ZN_ADMISSION_REFUSED, /* a stranger: it has no key, and is on no host of the peers file */
+};
+
 struct zn_transport_sink {
     void *arg;
     /* Reports REACHED, DIALLED, DIAL_FAILED, CLOSED or PROGRESS. Reports COUNT if the transport has
@@ -51,6 +58,7 @@ struct zn_transport_config {
     /* the index of this replica; -1: a client, which does not listen */
     int self;
     const char *listen; /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
+    bool admits_all;    /* as if every peers file said "security": "none" */
     /* For a client: the options of the same names in struct zmqnet_options. Both are borrowed until
      * the transport is closed. */
     const char *data_dir, *local_replica;
@@ -102,6 +110,16 @@ void zn_transport_undial(struct zn_transport *t, int peer);
 /* Returns the remote side of a connection, as authenticated by its key. For a closed connection,
  * returns a client without rights. */
 struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection c);
+/* Returns the decision for the connection's latest message. A connection that has proved to be a
+ * replica's is granted, and a closed connection is refused. */
+[[nodiscard]] enum zn_admission zn_transport_admission(const struct zn_transport *t,
+                                                       zn_connection c);
+/* For the sink, while the admission of the message's connection is pending. The sink gets the
+ * message again after the decision, followed by the connection's later messages. */
+void zn_transport_defer(struct zn_transport *t, zn_return_address from, const uint8_t *data,
+                        size_t bytes);
+/* Reports to the sink that a stranger's message was refused, with the remote address. */
+void zn_transport_report_stranger(struct zn_transport *t, zn_connection c);
 /* What the cluster module must know about an open connection, beyond its principal. */
 struct zn_remote {
     uint8_t key[ZN_KEY_BYTES]; /* all zero without a key */
@@ -111,7 +129,8 @@ struct zn_remote {
 struct zn_remote zn_transport_remote(const struct zn_transport *t, zn_connection c);
 /* Switches to a different peers file, and perhaps to a different key pair for this node. Each
  * replica must have the same index as before. Closes the connections whose keys were removed, and
- * notifies the sink. All other connections stay open, even if the peer's address has changed. */
+ * those of clients whose hosts are no longer admitted, and notifies the sink. All other connections
+ * stay open, even if the peer's address has changed. */
 void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
                          const struct zn_key_pair *keys);
 /* Prepares an update that moves this replica to the address of `self`, by listening there too.

@@ -66,6 +66,11 @@ int zn_address_list_own(union zn_address *out)
     return 1;
 }
 
+bool zn_address_is_own(const union zn_address *a)
+{
+    return machine_of(ntohl(a->v4.sin_addr.s_addr)) == sim_this_machine();
+}
+
 /* ---- the descriptor ---- */
 
 static uint32_t socket_readiness(const void *object)

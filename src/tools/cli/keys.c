@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "mesh/api/keys.h"
+
 const char *zn_keys_path(const struct zn_options *o, const zmqnet_peers *peers, const char *name,
                          char out[ZN_KEY_PATH_MAX])
 {
@@ -42,17 +44,22 @@ void zn_keys_dir(const struct zn_options *o, char out[ZN_KEY_PATH_MAX])
 void zn_keys_explain(const struct zn_options *o, const zmqnet_peers *peers, struct zn_text *out)
 {
     static const char *const words[] = {
-        [ZMQNET_SECURITY_NONE] = ("no keys, so anyone who can reach a replica can read and send "
-                                  "messages. To create keys, run: zmqnet keys init"),
+        [ZMQNET_SECURITY_NONE] = "no keys, so a replica admits only the clients on its own "
+                                 "machine and on the hosts of this file. For other clients, run "
+                                 "`zmqnet keys init`, or set \"security\": \"none\"",
         [ZMQNET_SECURITY_MOVING] = "keys are used if both sides have one, but connections without "
-                                   "a key are still accepted",
+                                   "a key are still accepted from the hosts of this file",
         [ZMQNET_SECURITY_REQUIRED] = "keys are required, so connections without a key are refused",
     };
+    static const char admits_all[] = "no keys, and \"security\" is \"none\", so anyone who can "
+                                     "reach a replica can read and send messages. To create keys, "
+                                     "run: zmqnet keys init";
     enum zmqnet_security security = zmqnet_peers_security(peers);
     size_t replicas = zmqnet_peers_count(peers);
     size_t without = 0;
     struct zmqnet_key_owner owner;
-    zn_text_printf(out, "%s: %s", o->peers, words[security]);
+    zn_text_printf(out, "%s: %s", o->peers,
+                   zn_keys_are_waived(peers) ? admits_all : words[security]);
     for (size_t i = 0;
          security != ZMQNET_SECURITY_NONE && zmqnet_peers_owner(peers, i, &owner, sizeof owner);
          i++) {

@@ -341,7 +341,7 @@ static int listen_at(struct zmqnet_http *h, const char *address, struct zmqnet_d
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "the HTTP address %.80s %s. A valid example is localhost:8080", address,
                             problem);
-    int n = zn_address_find(given.host, given.port, strcmp(given.host, "localhost") != 0, found);
+    int n = zn_address_find(given.host, given.port, true, found);
     if (n == 0)
         return zn_error_set(diag, ZMQNET_EADDR, "%s: not a valid IP address", address);
     while (n > 1 && found[n - 1].any.sa_family != AF_INET)

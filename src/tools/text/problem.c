@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/errors.h"
 #include "base/parse.h"
 
 static const struct {
@@ -79,10 +80,7 @@ enum zn_problem_kind zn_problem_kind_of(int zmqnet_code)
 
 enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause cause)
 {
-    bool is_security = cause == ZMQNET_CAUSE_MESH || cause == ZMQNET_CAUSE_SECURITY ||
-                       cause == ZMQNET_CAUSE_ITS_KEY || cause == ZMQNET_CAUSE_OUR_KEY ||
-                       cause == ZMQNET_CAUSE_NO_RIGHT;
-    if (is_security && zmqnet_code == ZMQNET_ENEVERSENT)
+    if (zn_cause_is_security(cause) && zmqnet_code == ZMQNET_ENEVERSENT)
         return ZN_PROBLEM_SECURITY;
     return zn_problem_kind_of(zmqnet_code);
 }

@@ -158,6 +158,7 @@ ROWS = {
     "bytes read from a replica in one turn": "ZN_READ_BYTES B",
     "bytes read from any other connection in one turn": "ZN_READ_CLIENT_BYTES B",
     "connections that a replica relays for tools": "ZN_RELAYS_MAX",
+    "addresses of one host name": "ZN_ADDRESSES_MAX",
     "connections accepted in one turn": "ZN_ACCEPTS_MAX",
     "remembered path MTU black holes": "ZN_SMALL_PATHS_MAX",
     "unread output of `serve`": "ZN_SPOOL_MAX B",

@@ -133,6 +133,16 @@ def test_listen_overrides_the_address_in_the_peers_file():
         wait_until(lambda: mesh.peer("alpha", "bravo")["state"] == "down", 5, "nobody forwards")
 
 
+@pytest.mark.parametrize("host", ["localhost", "LOCALHOST", "Localhost", "localhost."])
+def test_localhost_is_only_loopback_in_any_spelling(host):
+    loopback = {"0100007F", "0" * 24 + "01000000"}
+    with Mesh(2, run=0, host=host) as mesh:
+        mesh.start("alpha")
+        mesh.start("bravo", args=("--listen", host))
+        assert all(listening(port) <= loopback for port in mesh.port.values())
+        assert mesh.zmqnet("wait", "-t", "20s", seconds=30).code == 0
+
+
 def test_listen_at_an_address_of_another_machine_fails():
     with Mesh(1, run=0) as mesh:
         serve = mesh.spawn_zmqnet("serve", "-n", "alpha", "--listen", "192.0.2.1")

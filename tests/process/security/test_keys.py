@@ -119,7 +119,7 @@ def test_files_that_others_can_touch_are_refused():
 
 def test_check_says_whether_keys_are_required():
     with Mesh(2, run=0) as mesh:
-        assert "anyone who can reach a replica" in mesh.zmqnet("check").out
+        assert "admits only the clients on its own machine" in mesh.zmqnet("check").out
         mesh.make_keys()
         assert (
             "keys are required" in (said := mesh.zmqnet("check").out)

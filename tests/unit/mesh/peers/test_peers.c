@@ -111,6 +111,7 @@ static const struct row rows[] = {
      {0}},
     {R(KEYED("a", "1", "[\"" KEY_1 "\", \"" KEY_2 "\"]")), {0}},
     {"{\"security\": \"moving\", \"replicas\": [" ALPHA "]}", {0}},
+    {"{\"security\": \"none\", \"replicas\": [" ALPHA "]}", {0}},
     {"{\"security\": \"required\", \"replicas\": [" ALPHA "]}",
      {"security: no key for 1 of 1 replicas. Run `zmqnet keys init`, or set \"security\": "
       "\"moving\" until every replica has a key"}},
@@ -119,7 +120,7 @@ static const struct row rows[] = {
       "\"moving\" until every replica has a key"}},
     {"{\"security\": \"on\", \"mesh\": \"two words\", \"replicas\": [" ALPHA "]}",
      {"mesh: \"two words\" is not a name. Use 1 to 64 characters from A-Z a-z 0-9 . _ -",
-      "security: \"on\" is not a valid value. Use \"required\" or \"moving\"",
+      "security: \"on\" is not a valid value. Use \"required\", \"moving\" or \"none\"",
       "security: no key for 1 of 1 replicas. Run `zmqnet keys init`, or set \"security\": "
       "\"moving\" until every replica has a key"}},
     {R(KEYED("a", "1", "\"abc\"")),

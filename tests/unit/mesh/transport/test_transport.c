@@ -389,10 +389,10 @@ CASE(test_names_are_resolved_or_reported_as_unresolved)
 {
     peers_make(3);
     listen_at = "127.0.0.1";
-    struct host *a = host_open(0);
-    host_open(1);
     peers.replicas[1].shown.host = "localhost";
     peers.replicas[2].shown.host = "no-such-host..invalid";
+    struct host *a = host_open(0);
+    host_open(1);
     zn_transport_dial(a->t, 1, false);
     zn_transport_dial(a->t, 2, false);
     UNTIL(a->dialled == 1 && a->dial_failed > 0);

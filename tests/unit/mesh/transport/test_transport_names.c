@@ -29,13 +29,16 @@ int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_addr
     return inet_pton(AF_INET, numeric ? host : answer, &out->v4.sin_addr);
 }
 
+bool zn_address_is_own(const union zn_address *) { return false; }
+
 /* Three replicas. Returns the first, which knows the second by a name. */
 static struct host *open_hosts(void)
 {
     peers_make(3);
+    peers.replicas[1].shown.host = "second";
+    listen_at = RIGHT;
     for (int i = 0; i < 3; i++)
         host_open(i);
-    peers.replicas[1].shown.host = "second";
     answer = RIGHT;
     return hosts;
 }
