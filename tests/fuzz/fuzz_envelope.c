@@ -62,7 +62,9 @@ static void message(struct fuzz_in *in, struct zn_envelopes *all)
         refusal = zn_envelope_frame(&e, f.at[i], f.bytes[i], i + 1 < f.n);
     assert(refusal == judge(&f, &kept));
     if (refusal == ZN_REFUSED_NOT && kept > 0) {
-        const uint8_t *found = zn_envelopes_get(all, zn_envelopes_put(all, &e), &bytes);
+        uint32_t number = zn_envelopes_put(all, &e);
+        zn_envelopes_remove(all, number - 1 - e.bytes % 4); /* an earlier one, or none */
+        const uint8_t *found = zn_envelopes_get(all, number, &bytes);
         assert(found);
         kept_check(found, bytes, &f, kept);
     }
@@ -76,6 +78,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     struct zn_envelopes all = {0};
     while (fuzz_left(&in) > 0)
         message(&in, &all);
-    free(all.ring);
+    zn_envelopes_free(&all);
     return 0;
 }

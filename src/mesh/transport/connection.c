@@ -192,7 +192,7 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c)
     t->load_bytes += c->charged;
     free(c->held);
     discard_deferred(&c->deferred);
-    free(c->envelopes.ring);
+    zn_envelopes_free(&c->envelopes);
     zn_chunks_free(&c->chunks);
     zn_output_clear(&c->output);
     zn_conn_set_role(t, c, ZN_ROLE_NONE);
@@ -221,6 +221,7 @@ void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent)
     c->held_bytes = 0;
     c->held_capacity = 0;
     discard_deferred(&c->deferred);
+    zn_envelopes_free(&c->envelopes);
     zn_chunks_free(&c->chunks);
     if (silent)
         zn_output_clear(&c->output);
@@ -259,8 +260,7 @@ void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_re
 
 bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
 {
-    size_t bytes =
-        c->held_capacity + c->output.memory + (c->envelopes.ring ? ZN_ENVELOPES_BYTES : 0);
+    size_t bytes = c->held_capacity + c->output.memory + zn_envelopes_memory(&c->envelopes);
     bytes += c->deferred.memory;
     if (c->role == ZN_ROLE_NONE || c->role == ZN_ROLE_REPLICA)
         bytes = 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "mesh/transport/envelope.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -38,45 +39,121 @@ enum zn_refusal zn_envelope_frame(struct zn_envelope *e, const uint8_t *data, si
 
 /* ---- stored envelopes ---- */
 
-/* Precedes the frames. A record never wraps around the end of the ring. */
-struct record {
-    uint32_t number, bytes;
+struct zn_stored_envelope {
+    struct zn_stored_envelope *older, *newer;
+    uint32_t number;
+    uint16_t bytes;
+    uint8_t data[];
 };
 
-#define UNIT sizeof(struct record)
-#define UNITS (uint32_t)(ZN_ENVELOPES_BYTES / UNIT)
-#define NUMBER_KEPT (1u << (ZN_ENVELOPE_BITS - 1)) /* set in the number of a kept envelope */
+constexpr uint32_t SLOTS_MIN = 16;
+constexpr uint32_t OVERHEAD_BYTES = 48; /* the struct above, and the allocator's header */
+constexpr uint32_t NUMBER_MASK = (1u << ZN_ENVELOPE_BITS) - 1;
 
-static struct record *record_at(const struct zn_envelopes *all, uint32_t at)
+static_assert(4 * (ZN_ENVELOPES_BYTES / OVERHEAD_BYTES) < NUMBER_MASK, "each slot has numbers");
+
+static struct zn_stored_envelope **slot_of(const struct zn_envelopes *all, uint32_t number)
 {
-    return (struct record *)(void *)(all->ring + at % UNITS);
+    return &all->slots[number & (all->slots_n - 1)];
+}
+
+static struct zn_stored_envelope *find(const struct zn_envelopes *all, uint32_t number)
+{
+    struct zn_stored_envelope *stored = all->n > 0 ? *slot_of(all, number) : nullptr;
+    return stored && stored->number == number ? stored : nullptr;
+}
+
+/* Numbers that differ in their low bits still differ when one more bit counts. */
+[[nodiscard]] static bool grow(struct zn_envelopes *all)
+{
+    uint32_t slots_n = all->slots_n > 0 ? 2 * all->slots_n : SLOTS_MIN;
+    struct zn_stored_envelope **slots = calloc(slots_n, sizeof *slots);
+    if (!slots)
+        return false;
+    free(all->slots);
+    all->slots = slots;
+    all->slots_n = slots_n;
+    for (struct zn_stored_envelope *stored = all->oldest; stored; stored = stored->newer)
+        *slot_of(all, stored->number) = stored;
+    return true;
+}
+
+/* Skips the numbers whose slot is taken. So no two envelopes collide, and a number that wraps
+ * around is never that of an envelope which is still stored. */
+static uint32_t next_number(struct zn_envelopes *all)
+{
+    assert(2 * all->n < all->slots_n);
+    do
+        all->last_number = (all->last_number + 1) & NUMBER_MASK;
+    while (all->last_number <= ZN_ENVELOPE_DELIMITER || *slot_of(all, all->last_number));
+    return all->last_number;
 }
 
 uint32_t zn_envelopes_put(struct zn_envelopes *all, const struct zn_envelope *e)
 {
-    uint32_t need = (uint32_t)(1 + (e->bytes + UNIT - 1) / UNIT);
-    uint32_t left = UNITS - all->head % UNITS;
-    if (!all->ring)
-        all->ring = malloc(ZN_ENVELOPES_BYTES);
-    if (!all->ring)
+    while (all->bytes + OVERHEAD_BYTES + e->bytes > ZN_ENVELOPES_BYTES)
+        zn_envelopes_remove(all, all->oldest->number);
+    if (2 * all->n == all->slots_n && !grow(all))
         return ZN_ENVELOPE_NONE;
-    if (left < need)
-        all->head += left;
-    struct record *record = record_at(all, all->head);
-    *record = (struct record){NUMBER_KEPT | (all->head & (NUMBER_KEPT - 1)), e->bytes};
-    memcpy(record + 1, e->data, e->bytes);
-    all->head += need;
-    return record->number;
+    struct zn_stored_envelope *stored = malloc(sizeof *stored + e->bytes);
+    if (!stored)
+        return ZN_ENVELOPE_NONE;
+    *stored = (struct zn_stored_envelope){
+        .older = all->newest, .number = next_number(all), .bytes = e->bytes};
+    memcpy(stored->data, e->data, e->bytes);
+    *slot_of(all, stored->number) = stored;
+    if (all->newest)
+        all->newest->newer = stored;
+    else
+        all->oldest = stored;
+    all->newest = stored;
+    all->n++;
+    all->bytes += OVERHEAD_BYTES + e->bytes;
+    return stored->number;
 }
 
 const uint8_t *zn_envelopes_get(const struct zn_envelopes *all, uint32_t number, size_t *bytes)
 {
-    uint32_t age = (all->head - number) & (NUMBER_KEPT - 1);
-    if (!all->ring || age > UNITS)
-        return NULL;
-    const struct record *record = record_at(all, all->head - age);
-    if (record->number != number)
-        return NULL;
-    *bytes = record->bytes;
-    return (const uint8_t *)(record + 1);
+    const struct zn_stored_envelope *stored = find(all, number);
+    if (!stored)
+        return nullptr;
+    *bytes = stored->bytes;
+    return stored->data;
+}
+
+void zn_envelopes_remove(struct zn_envelopes *all, uint32_t number)
+{
+    struct zn_stored_envelope *stored = find(all, number);
+    if (!stored)
+        return;
+    *slot_of(all, number) = nullptr;
+    if (stored->older)
+        stored->older->newer = stored->newer;
+    else
+        all->oldest = stored->newer;
+    if (stored->newer)
+        stored->newer->older = stored->older;
+    else
+        all->newest = stored->older;
+    all->n--;
+    all->bytes -= OVERHEAD_BYTES + stored->bytes;
+    free(stored);
+    if (all->n == 0 && all->slots_n > SLOTS_MIN) /* a burst has ended */
+        zn_envelopes_free(all);
+}
+
+size_t zn_envelopes_memory(const struct zn_envelopes *all)
+{
+    return all->bytes + all->slots_n * sizeof *all->slots;
+}
+
+void zn_envelopes_free(struct zn_envelopes *all)
+{
+    while (all->oldest) {
+        struct zn_stored_envelope *stored = all->oldest;
+        all->oldest = stored->newer;
+        free(stored);
+    }
+    free(all->slots);
+    *all = (struct zn_envelopes){.last_number = all->last_number};
 }

@@ -37,18 +37,29 @@ struct zn_envelope {
  * a message that consists of only a body. */
 enum zn_refusal zn_envelope_frame(struct zn_envelope *e, const uint8_t *data, size_t n, bool more);
 
-/* The latest envelopes of a connection, kept for the answers. All zero: empty. */
+/* The envelopes of a connection's unanswered messages. All zero: empty.
+ *
+ * Some messages never get an answer, such as a BYE or a request that was retried. So the oldest
+ * envelope is evicted when all of them together would exceed ZN_ENVELOPES_BYTES. */
 struct zn_envelopes {
-    uint64_t *ring; /* a buffer of ZN_ENVELOPES_BYTES */
-    /* The write position in `ring`, counted in allocation units since the start. An envelope's
-     * number is derived from its position. */
-    uint32_t head;
+    /* Indexed by the low bits of an envelope's number. At most half of the slots are in use. */
+    struct zn_stored_envelope **slots;
+    struct zn_stored_envelope *oldest, *newest;
+    uint32_t slots_n; /* a power of two, or 0 */
+    uint32_t n;
+    uint32_t last_number;
+    uint32_t bytes; /* the memory of the stored envelopes */
 };
 
 /* Stores an envelope and returns its number, or ZN_ENVELOPE_NONE if out of memory. */
 uint32_t zn_envelopes_put(struct zn_envelopes *all, const struct zn_envelope *e);
 /* Returns the frames of a stored envelope, in the format of zn_envelope.data. Returns NULL if the
- * envelope has been overwritten. */
+ * envelope has been removed or evicted. */
 const uint8_t *zn_envelopes_get(const struct zn_envelopes *all, uint32_t number, size_t *bytes);
+/* Does nothing if no stored envelope has this number. */
+void zn_envelopes_remove(struct zn_envelopes *all, uint32_t number);
+/* Returns the allocated bytes, including the slots. */
+size_t zn_envelopes_memory(const struct zn_envelopes *all);
+void zn_envelopes_free(struct zn_envelopes *all);
 
 #endif

@@ -92,8 +92,9 @@
 /* Once this much encrypted output is waiting, it is flushed without waiting for the end of the
  * turn. */
 #define ZN_SEALED_BYTES (64u << 10)
-/* The size of the ring in which a connection stores envelopes for its replies. */
-#define ZN_ENVELOPES_BYTES (16u << 10)
+/* The memory for the envelopes of one connection's unanswered messages. It holds the longest
+ * envelope for each call of a full request table. */
+#define ZN_ENVELOPES_BYTES (8u << 20)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */
 #define ZN_SIZE_UNSENT ZN_SCALED(ZN_UNSENT_BYTES_MAX, 2)

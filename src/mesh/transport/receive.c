@@ -260,8 +260,11 @@ static void run(struct zn_transport *t, struct zn_conn *c, uint8_t *at, size_t n
 {
     t->input.at = at;
     t->input.end = at + n;
-    if (handle(t, c))
-        hold(t, c);
+    if (!handle(t, c))
+        return;
+    hold(t, c);
+    if (c->envelopes.n > 0 && c->state == ZN_CONN_OPEN)
+        (void)enforce_memory_limit(t, c);
 }
 
 /* Reads at most *left bytes and subtracts the number from *left. Returns 0 if no bytes have come or

@@ -129,6 +129,8 @@ bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struc
         return enqueue(t, c, msg);
     if (!zn_transport_reserve(t, to, zn_wire_size_max(msg), &out))
         return false;
+    if (!msg->interim)
+        zn_envelopes_remove(&t->reserved->envelopes, (uint32_t)(to >> ZN_CONNECTION_BITS));
     zn_transport_commit(t, zn_wire_write(msg, out));
     return true;
 }

@@ -157,7 +157,8 @@ bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t b
 void zn_transport_commit(struct zn_transport *t, size_t bytes);
 
 /* Reserves, encodes and commits a message. Between two replicas a body above ZN_LONG_BYTES is
- * referenced and sent in chunks, which short messages overtake. */
+ * referenced and sent in chunks, which short messages overtake. An answer uses up the envelope of
+ * its return address, unless the answer is an interim one. */
 bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg);
 /* Returns whether another one-way message may be sent on this connection. Only one-way messages
  * need this backpressure, because the mesh limits all other kinds. */

@@ -72,6 +72,27 @@ def test_clients_behind_a_proxy_get_their_own_answers(sort):
             thread.join()
 
 
+def test_a_slow_request_keeps_its_envelope():
+    """A proxy's DEALER sends the requests of all its clients on one connection."""
+    with Mesh(2) as mesh, mesh.client("alpha", "bare") as proxy:
+
+        def submit(route: bytes, **fields: object) -> None:
+            body = proxy.submit_body("x", budget_ms=60_000, **fields)
+            proxy.socket.send_multipart([route, b"", body.SerializeToString()])
+
+        def answered_route() -> bytes:
+            assert proxy.socket.poll(20_000)
+            return proxy.socket.recv_multipart()[0]
+
+        mesh.pause("bravo")
+        submit(b"slow", target="bravo", low_watermark=0)
+        for _ in range(200):
+            submit(b"q" * 255, target="alpha", low_watermark=0)
+            assert answered_route() == b"q" * 255
+        mesh.resume("bravo")
+        assert answered_route() == b"slow"
+
+
 def test_many_clients_are_served_at_once():
     with Mesh() as mesh:
         clients = [mesh.client(mesh.names[i % 3], SORTS[i % 4]) for i in range(30)]
