@@ -171,10 +171,7 @@ void zn_call_self_done(struct zn_mesh *m, struct zn_call *c, int code, struct zn
 {
     assert(!zn_is_client(m));
     assert(c->state == ZN_CALL_SELF);
-    zn_call_delivery(m, c, m->self)->code = code;
-    enum zmqnet_cause cause = zn_call_keep_reply(m, c, m->self, reply);
-    zn_delivery_settle(m, c, m->self, code == 0 ? ZMQNET_OUTCOME_SELF : ZMQNET_OUTCOME_REFUSED,
-                       cause);
+    zn_delivery_answer(m, c, m->self, code, zn_call_keep_reply(m, c, m->self, reply));
     zn_call_set_state(c, ZN_CALL_OPEN);
     if (c->spec.ask != ZN_ASK_ALL)
         return;

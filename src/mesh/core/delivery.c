@@ -254,6 +254,19 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     zn_call_changed(m, c);
 }
 
+void zn_delivery_answer(struct zn_mesh *m, struct zn_call *c, int peer, int code,
+                        enum zmqnet_cause cause)
+{
+    enum zmqnet_outcome outcome = peer == m->self ? ZMQNET_OUTCOME_SELF : ZMQNET_OUTCOME_ACKED;
+    if (code != 0)
+        outcome = ZMQNET_OUTCOME_REFUSED;
+    else if (cause == ZMQNET_CAUSE_REPLY_DROPPED)
+        outcome = ZMQNET_OUTCOME_UNKNOWN;
+    zn_call_delivery(m, c, peer)->code = code;
+    m->peers[peer].answered_us = m->now_us;
+    zn_delivery_settle(m, c, peer, outcome, cause);
+}
+
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause)
 {
     const struct zn_sending *t = zn_call_sending(m, c, peer);

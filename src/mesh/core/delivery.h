@@ -81,6 +81,11 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
 /* Records the outcome of the delivery. zn_quorum_decide() later advances or completes the call. */
 void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_outcome outcome,
                         enum zmqnet_cause cause);
+/* Settles a delivery with the code of its handler. An ack whose reply was dropped becomes UNKNOWN,
+ * and so does not count towards the quorum. The caller could otherwise mistake the missing reply
+ * for an empty one. */
+void zn_delivery_answer(struct zn_mesh *m, struct zn_call *c, int peer, int code,
+                        enum zmqnet_cause cause);
 /* Settles a delivery that has no answer: as NEVER_SENT if the request certainly did not run, and
  * otherwise as UNKNOWN. */
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause);

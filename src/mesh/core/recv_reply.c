@@ -297,7 +297,6 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
     } else if (zn_is_client(m)) {
         zn_count_bad(m, ZN_COUNT_bad_protobuf, peer);
     } else {
-        r->code = msg->code;
         /* The node drops a long body for which it has no memory. */
         bool has_body = msg->body || msg->body_bytes == 0;
         enum zmqnet_cause cause = ZMQNET_CAUSE_REPLY_DROPPED;
@@ -305,8 +304,7 @@ static void delivery_answered(struct zn_mesh *m, struct zn_call *c, int peer, st
             cause = zn_call_keep_reply(m, c, peer, msg->body);
         if (msg->code != 0 && zn_call_sending(m, c, peer)->maybe_ran)
             cause = ZMQNET_CAUSE_EARLIER;
-        zn_delivery_settle(m, c, peer,
-                           msg->code == 0 ? ZMQNET_OUTCOME_ACKED : ZMQNET_OUTCOME_REFUSED, cause);
+        zn_delivery_answer(m, c, peer, msg->code, cause);
     }
 }
 

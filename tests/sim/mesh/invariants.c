@@ -9,6 +9,7 @@
  *     call is idempotent
  *   - a receipt has a delivery for each replica in order, and every outcome is true: "acked" and
  *     "refused" are the handler's results, and "never_sent" never ran and never will
+ *   - an ack has its reply: one whose reply was dropped is "unknown", and counts for no quorum
  *   - an ack comes from the incarnation of the first sending, and all copies of a request agree
  *   - a request that is not idempotent leaves for a single incarnation, and a client's request for
  *     a single coordinator
@@ -136,6 +137,9 @@ static void check_delivery(struct sim *s, uint64_t tag, struct zmqnet_id id,
             s, "call %" PRIu64 " %s: the delivery of %s says %s, but it ran %" PRIu32 " times%s%s",
             tag, sim_id_text(s, id, text, sizeof text), r->name, zmqnet_outcome_name(r->outcome),
             t->runs, t->acked ? ", acked" : "", t->refused ? ", refused" : "");
+    bool is_ack = r->outcome == ZMQNET_OUTCOME_SELF || r->outcome == ZMQNET_OUTCOME_ACKED;
+    if (is_ack && r->cause == ZMQNET_CAUSE_REPLY_DROPPED)
+        sim_fail(s, "call %" PRIu64 ": the ack of %s counts without its reply", tag, r->name);
     if (r->outcome == ZMQNET_OUTCOME_NEVER_SENT)
         t->never = true;
 }
@@ -157,7 +161,7 @@ static void check_acks(struct sim *s, int node, const struct zn_action *a)
         int peer = replica_of(s, r->name);
         if (peer < 0 || peer == node || sim_is_liar(s, peer) ||
             r->outcome != ZMQNET_OUTCOME_UNKNOWN || r->cause == ZMQNET_CAUSE_REMOVED ||
-            !sim_has_ghost(s, a->done.id))
+            r->cause == ZMQNET_CAUSE_REPLY_DROPPED || !sim_has_ghost(s, a->done.id))
             continue;
         const struct sim_truth *t = &sim_ghost_of(s, a->done.id)->at[peer];
         uint64_t up_us = n->up_us[peer];

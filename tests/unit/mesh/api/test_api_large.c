@@ -139,9 +139,11 @@ ALONE(test_too_long_for_the_receiver)
     assert_int_equal(zmqnet_request(alpha, "charlie", body, 2 * MIB, &long_call, &r), 0);
     zmqnet_receipt_free(&r);
 
-    /* An answer that is too long counts without its body. */
+    /* An ack whose reply is too long is no success. */
     on_message(ALPHA, answer_large);
-    assert_int_equal(zmqnet_request(seats[CHARLIE].node, "alpha", "x", 1, &long_call, &r), 0);
+    assert_int_equal(zmqnet_request(seats[CHARLIE].node, "alpha", "x", 1, &long_call, &r),
+                     ZMQNET_EUNKNOWN);
+    assert_int_equal(r->have, 0);
     assert_int_equal(r->deliveries[0].cause, ZMQNET_CAUSE_REPLY_DROPPED);
     assert_int_equal(r->deliveries[0].reply_bytes, 0);
     zmqnet_receipt_free(&r);

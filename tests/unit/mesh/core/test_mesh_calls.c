@@ -185,7 +185,7 @@ TEST(receipt_fits_one_message)
     submit_with_replies(d, 1, reply);
     assert_int_equal(d->reply.deliveries_n, 3);
     assert_int_equal(d->reply.reply_bytes, 40 * KIB);
-    assert_int_equal(d->reply.deliveries[2].outcome, ZMQNET_OUTCOME_ACKED);
+    assert_int_equal(d->reply.deliveries[2].outcome, ZMQNET_OUTCOME_UNKNOWN);
     assert_int_equal(d->reply.deliveries[2].cause, ZMQNET_CAUSE_REPLY_DROPPED);
     drive_close(&d);
     zn_blob_drop(&reply);
