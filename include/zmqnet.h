@@ -380,7 +380,8 @@ struct zmqnet_id {
  * SELF        the coordinator's own handler returned success
  * ACKED       the replica's handler returned success
  * REFUSED     the handler refused the message, and `code` and `reply` give the reason
- * UNKNOWN     the message was sent but not answered, so the handler may have run
+ * UNKNOWN     the message was sent but not answered, so the handler may have run. With the cause
+ *             REPLY_DROPPED, the handler returned success, but its reply was lost
  * NEVER_SENT  the handler has not run and never will, so it is safe to send the message again */
 #define ZMQNET_OUTCOMES(X)                                                                         \
     X(SELF, 1, "self")                                                                             \
@@ -659,7 +660,7 @@ struct zmqnet_options {
     /* The size limit of a body that is sent or received. It may be up to 1 GiB for a replica, and
      * up to 64 MiB for a client. 0 selects ZMQNET_MESSAGE_MAX. */
     size_t message_max;
-    zmqnet_handler handler; /* NULL acks messages; with a log, refuses them (see `queued`) */
+    zmqnet_handler handler; /* if NULL, messages are refused (but see `queued`) */
     void *handler_arg;
     zmqnet_logger logger; /* if NULL, nothing is logged (but see `queued`) */
     void *logger_arg;

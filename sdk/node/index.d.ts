@@ -1110,7 +1110,9 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * @throws {MeshError} the error of the event "error", if the cluster requires a new replica
      */
     clusterState(): ClusterState;
-    /** Iterate over the messages that this replica receives. The iteration ends at close(). */
+    /** Iterate over the messages that this replica receives. The iteration ends at close().
+     * While no iteration is open, the replica refuses every message, including its own
+     * broadcasts. */
     [Symbol.asyncIterator](): AsyncIterator<Message>;
     /**
      * Wait until this replica has applied every entry that was acknowledged before this call.

@@ -45,16 +45,28 @@ export class Message {
 
 const sizeOf = (message) => OVERHEAD_BYTES + message.body.length;
 
-/* An async iterator. */
+/* The program's loops over the replica are its message handler. Without one, messages are refused,
+ * as in the C library. */
 export class Inbox {
     #unread = [];
     #unreadBytes = 0;
     #readers = [];
+    #loopCount = 0;
     #hasEnded = false;
+    #refusal;
+
+    constructor(hasLog) {
+        const remedy = hasLog
+            ? "To call its replicated log, use `zmqnet send --ordered`, or ordered=1 over HTTP"
+            : "Its program must set one, even if it only sends broadcasts";
+        this.#refusal = `this replica has no message handler. ${remedy}`;
+    }
 
     add(message) {
         if (this.#readers.length > 0) {
             this.#readers.shift()({ value: message, done: false });
+        } else if (this.#loopCount === 0) {
+            this.#refuse(message);
         } else if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
             message.refuse(TRY_ANOTHER);
         } else {
@@ -63,7 +75,36 @@ export class Inbox {
         }
     }
 
-    async next() {
+    /* The text may exceed `messageMax`, or not fit at the moment. A bare refusal always fits. */
+    #refuse(message) {
+        try {
+            message.refuse(1, this.#refusal);
+        } catch {
+            message.refuse(1);
+        }
+    }
+
+    /* Returns an async iterator. `for await` calls its return() when the loop is left early. */
+    openLoop() {
+        let isOpen = true;
+        this.#loopCount++;
+        return {
+            next: async () => (isOpen ? this.#next() : END),
+            return: async () => {
+                if (isOpen) this.#closeLoop();
+                isOpen = false;
+                return END;
+            },
+        };
+    }
+
+    #closeLoop() {
+        if (--this.#loopCount > 0) return;
+        this.#unreadBytes = 0;
+        for (const message of this.#unread.splice(0)) this.add(message);
+    }
+
+    #next() {
         if (this.#hasEnded) return END;
         if (this.#unread.length === 0) return new Promise((resolve) => this.#readers.push(resolve));
         const message = this.#unread.shift();

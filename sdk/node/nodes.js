@@ -401,7 +401,7 @@ export class Replica extends MeshNode {
     #logName;
     #logs;
     #shards = new Map(); // that are here, by their number for the addon
-    #inbox = new Inbox();
+    #inbox;
 
     constructor(peers, name, given) {
         const isManaged = peers instanceof Cluster;
@@ -419,6 +419,7 @@ export class Replica extends MeshNode {
         this.#timeout = options.timeout;
         this.#logName = options.log;
         this.#logs = logs;
+        this.#inbox = new Inbox(logs.length > 0);
         this.#addHandlers();
         const fail = (error) => {
             handle.destroy(); // the program may try again, and needs the ports and the directory
@@ -483,7 +484,7 @@ export class Replica extends MeshNode {
     }
 
     [Symbol.asyncIterator]() {
-        return { next: () => this.#inbox.next() };
+        return this.#inbox.openLoop();
     }
 
     /* ---- its own logs ---- */

@@ -529,6 +529,7 @@ except zmqnet.Refused as error:
             """
 import zmqnet
 with zmqnet.Replica("peers.json", "alpha") as alpha:
+    alpha.handler(lambda message: None)
     print(alpha.send("x", 1, wait_all=True).have)
 try:
     zmqnet.Client("peers.json").send("x", wait_all=True)

@@ -24,9 +24,6 @@ const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
 const ROUTINE = ["bootstrapped", "recovered"];
 /* The standings in which waiting does not help a release: src/service/core/rollout.h. */
 const HINDERED = ["failed", "outdated", "refused"];
-const NO_HANDLER =
-    "this replica has no message handler. To call its replicated log, " +
-    "use `zmqnet send --ordered`, or ordered=1 over HTTP";
 
 function transactionsOf(executor, release, runner, { definition, isPaused, recordsBytesMax }) {
     const inStore = (run) => (request, native, log) => {
@@ -70,7 +67,6 @@ export class RunningReplica {
         else addon.dissolveMachine(settings.directory);
         replica.setReady(false);
         for (const service of running.#services) service.start(replica);
-        running.#serveMessages();
         return running;
     }
 
@@ -170,10 +166,6 @@ export class RunningReplica {
             printError(`${name} will take calls when all replicas run a release that opens it`);
         this.#replica.setReady(true);
         this.isReady = true;
-    }
-
-    async #serveMessages() {
-        for await (const message of this.#replica) message.refuse(1, NO_HANDLER);
     }
 }
 

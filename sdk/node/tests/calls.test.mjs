@@ -11,9 +11,16 @@ import { enterScratchDirectory, importInternal } from "./support/scratch.mjs";
 
 beforeEach(enterScratchDirectory);
 
+// A replica whose loop over the messages is open, but takes none.
+function holding(options) {
+    const replica = alpha(options);
+    replica[Symbol.asyncIterator]();
+    return replica;
+}
+
 // Nobody answers, and the timeouts are longer than the test may take.
 test("an abort rejects all calls, and the waiting ones are never sent", async () => {
-    const replica = alpha({ timeout: 300000 }),
+    const replica = holding({ timeout: 300000 }),
         controller = new AbortController(),
         { signal } = controller;
     await assert.rejects(replica.send("aborted before", { signal: AbortSignal.abort() }), {
@@ -40,7 +47,7 @@ test("an outage does not take a timeout for each window", async (t) => {
     let now = 0;
     Object.defineProperty(performance, "now", { value: () => now, configurable: true });
     t.after(() => delete performance.now);
-    const replica = alpha({ timeout: undefined }); // it never answers
+    const replica = holding({ timeout: undefined }); // it never answers
     const send = (length, timeout) =>
         Promise.allSettled(Array.from({ length }, () => replica.send("x", { timeout })));
     const failures = async (calls) => [...new Set((await calls).map(({ reason }) => reason?.name))];
@@ -58,7 +65,7 @@ test("a timeout includes the wait for its turn", async (t) => {
     let now = 0;
     Object.defineProperty(performance, "now", { value: () => now, configurable: true });
     t.after(() => delete performance.now);
-    const replica = alpha({ timeout: undefined });
+    const replica = holding({ timeout: undefined });
     const first = Array.from({ length: 1024 }, () => replica.send("x", { timeout: 300000 }));
     const others = [
         replica.send("x", { timeout: 100000 }),
@@ -109,7 +116,7 @@ test("a reply of the wrong type is no refusal", async () => {
 });
 
 test("a waiting call does not wait for the timeouts of others", async () => {
-    const replica = alpha({ timeout: 300000 }); // it never answers
+    const replica = holding({ timeout: 300000 }); // it never answers
     const calls = Promise.allSettled(Array.from({ length: 2000 }, () => replica.send("x")));
     await assert.rejects(replica.send("x", { timeout: 50 }), { name: "Full" });
     await replica.close({ grace: 0 });
@@ -117,7 +124,7 @@ test("a waiting call does not wait for the timeouts of others", async () => {
 });
 
 test("close ends all calls", async () => {
-    const replica = alpha({ timeout: 300000 });
+    const replica = holding({ timeout: 300000 });
     const calls = Promise.allSettled(Array.from({ length: 3000 }, () => replica.send("x")));
     await replica.close({ grace: 0 });
     assert.ok((await calls).every(({ reason }) => reason instanceof zmqnet.MeshError));
@@ -198,7 +205,7 @@ test("a string is the same reply as its buffer", async () => {
 
 // pytest: slow
 test("unread messages are bounded", async () => {
-    const replica = alpha(),
+    const replica = holding(),
         body = Buffer.alloc(4 << 20);
     const asks = Array.from({ length: 20 }, () =>
         client()

@@ -224,3 +224,20 @@ test("an aborted backup ends", async () => {
     assert(!fs.existsSync("aborted"));
     await replica.close();
 });
+
+test("a replica refuses messages while no loop reads them", async () => {
+    const refusal = { code: 1, message: /no message handler/ };
+    const replica = alpha();
+    try {
+        await assert.rejects(replica.send("before"), refusal);
+        const sent = replica.send("during");
+        for await (const message of replica) {
+            message.answer();
+            break;
+        }
+        assert.equal((await sent).have, 1);
+        await assert.rejects(replica.send("after"), refusal);
+    } finally {
+        await replica.close();
+    }
+});

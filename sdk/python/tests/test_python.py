@@ -299,7 +299,8 @@ def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
     alone("""
 async def main():
-    async with replica():
+    async with replica() as alpha:
+        alpha.handler(lambda message: None)
         await asyncio.gather(*map(client.send_async, [bytes(1 << 20)] * 300))
 asyncio.run(main())""")
 
@@ -667,7 +668,8 @@ def descriptors():
     return len(os.listdir("/proc/self/fd"))
 async def send():
     assert (await zmqnet.Client("peers.json", timeout=60).send_async("")).ok
-with replica():
+with replica() as alpha:
+    alpha.handler(lambda message: None)
     before, threads = descriptors(), len(zmqnet._threads.running)
     for _ in range(5):
         assert zmqnet.Client("peers.json", timeout=60).send("").ok
@@ -1356,3 +1358,10 @@ with contextlib.suppress(queue.Empty):
     with Mesh(run=0) as mesh:
         recorded.set_clock(mesh, hours_later=50 * 365 * 24)
         assert python.start(mesh, program).wait(25) == 0
+
+
+def test_a_replica_without_a_handler_refuses():
+    alone("""
+with replica() as alpha:
+    error = raised(alpha.send, "x", 1)
+    assert isinstance(error, zmqnet.Refused) and "no message handler" in str(error), error""")

@@ -59,13 +59,14 @@ class Stopper:
         self._graces_ms.put(grace_ms)
 
 
-def refuse(_message: object) -> None:
-    """The default handler of a replica with a log, as in the C library."""
-    raise Refused(
-        1,
-        "this replica has no message handler. To call its replicated log, "
-        "use `zmqnet send --ordered`, or ordered=1 over HTTP",
+def refuse(has_log: bool, _message: object) -> None:
+    """The default handler, as in the C library."""
+    remedy = (
+        "To call its replicated log, use `zmqnet send --ordered`, or ordered=1 over HTTP"
+        if has_log
+        else "Its program must set one, even if it only sends broadcasts"
     )
+    raise Refused(1, f"this replica has no message handler. {remedy}")
 
 
 def await_end(handle: Handle, report: typing.Callable[[Error], None]) -> None:
@@ -238,7 +239,7 @@ class Replica(Node):
         self._on_log_event = on_log_event
         self._on_reload = on_reload
         self._on_end = on_end
-        self._handlers: dict[int, Handler] = {0: refuse if self._logs else lambda message: None}
+        self._handlers: dict[int, Handler] = {0: functools.partial(refuse, bool(self._logs))}
         self._has_opened = False  # afterwards a join may rename the machine
         self._inbox: Inbox | None = None
         self._stopper: Stopper | None = None
@@ -252,8 +253,7 @@ class Replica(Node):
         concurrent.futures.Future. To refuse the message, it raises Refused. Any other exception
         refuses the message with code 1.
 
-        Without a handler, a replica that has a log refuses every message, and a replica that has
-        no log acknowledges every message.
+        Without a handler, a replica refuses every message, including its own broadcasts.
 
         A plain function runs in a dedicated thread, handles one message at a time, and may block.
         An `async` function runs in the event loop that started the replica."""

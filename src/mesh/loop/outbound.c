@@ -147,14 +147,17 @@ static void send_action(zmqnet_node *node, struct zn_action *a)
 
 /* ---- the handler ---- */
 
-/* The sender has probably meant the log, and would take an ack as a sign that its request ran. */
+/* The sender would take an ack as a sign that its request ran. */
 static int refuse_unhandled(zmqnet_node *node, uint64_t token)
 {
-    static const char why[] = "this replica has no message handler. To call its replicated log, "
-                              "use `zmqnet send --ordered`, or ordered=1 over HTTP";
+    const char *why = node->has_logs
+                          ? "this replica has no message handler. To call its replicated log, "
+                            "use `zmqnet send --ordered`, or ordered=1 over HTTP"
+                          : "this replica has no message handler. Its program must set one, even "
+                            "if it only sends broadcasts";
     struct zn_command c = {.type = ZN_CMD_ANSWER, .token = token, .code = 1};
-    bool may_explain = token != ZN_TOKEN_NONE && sizeof why - 1 <= node->message_max;
-    if (may_explain && zn_blob_copy(why, sizeof why - 1, &c.body) == 0 &&
+    bool may_explain = token != ZN_TOKEN_NONE && strlen(why) <= node->message_max;
+    if (may_explain && zn_blob_copy(why, strlen(why), &c.body) == 0 &&
         zn_commands_push(&node->commands, &c, true) == 0)
         return ZMQNET_LATER;
     zn_blob_drop(&c.body);
@@ -167,7 +170,7 @@ static int handle(zmqnet_node *node, const struct zn_action *a)
         return ZMQNET_CODE_TRY_ANOTHER;
     if (a->channel == 0) {
         if (!node->options.handler)
-            return node->has_logs ? refuse_unhandled(node, a->message.token) : 0;
+            return refuse_unhandled(node, a->message.token);
         return node->options.handler(node, &a->message, node->options.handler_arg);
     }
     for (size_t i = 0; i < node->channels_n; i++) {

@@ -122,3 +122,21 @@ ALONE(test_a_node_has_queues_only_if_it_asks_for_them)
     assert_int_equal(zmqnet_take(outsider.node, ZMQNET_QUEUE_RESULTS, &item, 1, 0), ZMQNET_EINVAL);
     assert_int_equal(zmqnet_queue_fd(outsider.node, ZMQNET_QUEUE_RESULTS), -1);
 }
+
+/* Without `queued` and without a handler, nothing would ever see the message. */
+ALONE(test_a_replica_without_a_handler_refuses)
+{
+    zmqnet_receipt *r = nullptr;
+    zmqnet_node *node = nullptr;
+    assert_int_equal(zmqnet_open(&node, peers, &(struct zmqnet_options){.name = "alpha"}, nullptr),
+                     0);
+    assert_int_equal(zmqnet_start(node), 0);
+    const struct zmqnet_call call = {.quorum = 1, .timeout_ms = 1000 * DEADLINE_S};
+    assert_int_equal(zmqnet_broadcast(node, "x", 1, &call, &r), ZMQNET_EREFUSED);
+    const struct zmqnet_delivery *own = &r->deliveries[ALPHA];
+    assert_int_equal(r->have, 0);
+    assert_int_equal(own->code, 1);
+    assert_non_null(memmem(own->reply, own->reply_bytes, "no message handler", 18));
+    zmqnet_receipt_free(&r);
+    zmqnet_close(&node);
+}
