@@ -11,22 +11,34 @@ import threading
 
 from support import env, wire
 from support.env import STRICT
+from support.wait import wait_until
 
 MIB = 1 << 20
 LAST_LINES = 64  # of a killed replica: the handler ran, but the deliver line was not written
 
 
+def uncounted(view) -> set[int]:
+    """For each peer of a coordinator, how many broadcasts it does not count yet."""
+    broadcasts = {c.name: c.value for c in view.counters}["broadcasts"]
+    return {
+        broadcasts
+        - (p.acked + p.refused + p.unknown + p.never_sent + p.inflight + p.queue_messages)
+        for p in view.peers
+        if p.name != view.name
+    }
+
+
 def balance(view):
     """Errors in the counters of a coordinator without client requests to single replicas; "" if
-    none. Each broadcast must be counted exactly once for each peer."""
-    broadcasts = {c.name: c.value for c in view.counters}["broadcasts"]
+    none. Each broadcast must be counted exactly once for each peer, from the moment at which the
+    coordinator's own handler has answered."""
     wrong = []
+    if len(uncounted(view)) > 1 or min(uncounted(view)) < 0:
+        wrong.append(f"the peers count different broadcasts:\n{view}")
     for peer in view.peers:
         if peer.name == view.name:
             continue
         over = peer.acked + peer.refused + peer.unknown
-        if over + peer.never_sent + peer.inflight + peer.queue_messages != broadcasts:
-            wrong.append(f"{broadcasts} broadcasts, and of these at {peer.name}:\n{peer}")
         if not over + peer.inflight <= peer.sent <= over + peer.inflight + peer.queue_messages:
             wrong.append(f"{peer.sent} sent, and of these at {peer.name}:\n{peer}")
     return "\n".join(wrong)
@@ -60,7 +72,12 @@ class Auditor:
                     self._audit(client.status())
                 self._stop.wait(0.005)
             for client in clients:
-                client.close()
+                with client:
+                    wait_until(
+                        lambda: self._wrong or uncounted(client.status()) == {0},
+                        20,
+                        "every broadcast is counted",
+                    )
         except AssertionError as error:
             self._wrong = str(error)
 

@@ -10,11 +10,10 @@
 
 /* The limit on open files that `serve` requests. Half of the descriptors are for clients. */
 #define ZN_FILES_MAX 65536
-/* The maximum number of bytes of output that are buffered for a slow reader. */
+/* The maximum number of bytes of log lines that are buffered for a slow reader. */
 #define ZN_SPOOL_MAX (1u << 20)
-/* The maximum number of bytes of a message body that are printed, as text and as JSON. */
-#define ZN_PRINTED_MAX (4u << 10)
-#define ZN_PRINTED_JSON_MAX (64u << 10)
+/* `serve` refuses messages while those that wait to be printed hold this many bytes. */
+#define ZN_UNPRINTED_MAX (64u << 20)
 /* The maximum size of a query and its values on the standard input of `zmqnet sql`. */
 #define ZN_SQL_INPUT_MAX (256u << 20)
 /* The maximum number of concurrent clients in `zmqnet bench`. */

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Output that never waits for the reader: a bounded buffer, and a thread that writes it.
+ * Output that never blocks an event loop: a queue of jobs, and a thread that writes them.
  *
- * A slow reader loses whole lines beyond ZN_SPOOL_MAX, and lost lines are counted. A failed write
- * is retried, so a full disk, or a FIFO between two readers, is just a slow reader. Only a hang-up
- * is final. At the end a slow reader gets the whole buffer, so no speed of the reader or of the
- * machine decides which lines are printed. Only a reader that takes nothing at all ends the wait,
- * or a signal.
+ * The thread formats the oldest jobs into a batch, and writes the batch. A job is done when the
+ * descriptor has taken its last byte, so its owner can acknowledge a message after its line.
+ *
+ * A failed write is retried, so a full disk, or a FIFO between two readers, is just a slow reader.
+ * Only a hang-up is final. At the end a slow reader gets all remaining lines. Only a reader that
+ * takes nothing at all ends the wait, or a signal.
  */
 #include "tools/cli/spool.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -39,35 +40,148 @@
 
 #define PIPEFS_MAGIC 0x50495045 /* statfs(2): the file system of unnamed pipes */
 
+constexpr size_t BATCH_BYTES = 64 << 10; /* a batch takes jobs until they hold this much */
+
+/* ---- the queue; the caller holds the lock ---- */
+
+/* The job of zn_spool_put(). */
+struct lines {
+    struct zn_spool_job job;
+    char bytes[];
+};
+
+static void format_lines(const struct zn_spool_job *job, struct zn_text *out)
+{
+    zn_text_bytes(out, ((const struct lines *)job)->bytes, job->bytes);
+}
+
+static void free_lines(struct zn_spool_job *job) { free(job); }
+
+static void enqueue(struct zn_spool *s, struct zn_spool_job *job)
+{
+    job->state = ZN_SPOOL_QUEUED;
+    job->next = nullptr;
+    *s->end = job;
+    s->end = &job->next;
+    if (!s->waiting)
+        s->waiting = job;
+    s->job_bytes += job->bytes;
+    if (job->format == format_lines)
+        s->put_bytes += job->bytes;
+    pthread_cond_broadcast(&s->changed);
+}
+
+static void end_job(struct zn_spool *s, struct zn_spool_job **at, bool is_written)
+{
+    struct zn_spool_job *job = *at;
+    assert(job->state == ZN_SPOOL_QUEUED && !s->batch.is_formatting);
+    *at = job->next;
+    if (s->end == &job->next)
+        s->end = at;
+    if (s->waiting == job)
+        s->waiting = job->next;
+    s->job_bytes -= job->bytes;
+    if (job->format == format_lines)
+        s->put_bytes -= job->bytes;
+    job->state = is_written ? ZN_SPOOL_WRITTEN : ZN_SPOOL_FAILED;
+    if (job->done)
+        job->done(job);
+}
+
+static void cancel_jobs(struct zn_spool *s)
+{
+    while (s->batch.is_formatting)
+        pthread_cond_wait(&s->changed, &s->lock);
+    for (struct zn_spool_job **at = &s->first; *at;) {
+        if ((*at)->format == format_lines)
+            at = &(*at)->next;
+        else
+            end_job(s, at, false);
+    }
+    pthread_cond_broadcast(&s->changed);
+}
+
 static void fail(struct zn_spool *s, int error)
 {
     atomic_store(&s->error, error);
     eventfd_write(s->wake_fd, 1);
+    while (s->first)
+        end_job(s, &s->first, false);
 }
 
-/* Small, so that zn_spool_close() sees progress. A pipe takes it atomically, so it ends with a line
+static bool has_unwritten_batch(const struct zn_spool *s)
+{
+    return s->batch.done < s->batch.text.n || s->batch.unconfirmed > 0;
+}
+
+/* ---- the thread ---- */
+
+static uint64_t lines_in(const struct zn_text *text)
+{
+    uint64_t lines = 0;
+    for (size_t i = 0; i < text->n; i++)
+        lines += text->bytes[i] == '\n';
+    return lines;
+}
+
+/* Called with the lock, which it releases while it formats. */
+static void begin_batch(struct zn_spool *s)
+{
+    struct zn_spool_job *job = s->waiting;
+    struct zn_text text = {0};
+    size_t jobs_n = 0;
+    assert(job == s->first);
+    for (size_t bytes = 0; s->waiting && bytes < BATCH_BYTES; jobs_n++) {
+        bytes += s->waiting->bytes;
+        s->waiting = s->waiting->next;
+    }
+    s->batch.is_formatting = true;
+    pthread_mutex_unlock(&s->lock);
+    for (size_t i = 0; i < jobs_n; i++) {
+        if (i > 0) /* other threads may be setting `next` of the last job */
+            job = job->next;
+        job->format(job, &text);
+        job->end = text.n;
+    }
+    uint64_t unconfirmed = s->confirm_fd >= 0 ? lines_in(&text) : 0;
+    pthread_mutex_lock(&s->lock);
+    s->batch.is_formatting = false;
+    if (text.failed || text.n == 0) {
+        while (s->first != s->waiting)
+            end_job(s, &s->first, !text.failed);
+        zn_text_free(&text);
+        unconfirmed = 0;
+    }
+    s->batch.text = text;
+    s->batch.done = 0;
+    s->batch.unconfirmed = unconfirmed;
+    pthread_cond_broadcast(&s->changed);
+}
+
+/* Small, so that wait_for_progress() sees some. A pipe takes it atomically, so it ends with a line
  * if it can: other writers may share the pipe. */
 static size_t chunk_bytes(const struct zn_spool *s)
 {
-    assert(s->done < s->batch.n);
-    const char *next = s->batch.bytes + s->done;
-    size_t left = s->batch.n - s->done;
+    assert(s->batch.done < s->batch.text.n);
+    const char *next = s->batch.text.bytes + s->batch.done;
+    size_t left = s->batch.text.n - s->batch.done;
     if (s->is_file || left <= PIPE_BUF)
         return left;
     const char *newline = memrchr(next, '\n', PIPE_BUF);
     return newline != NULL ? (size_t)(newline + 1 - next) : PIPE_BUF;
 }
 
-/* Returns the bytes written, or a negative errno. Only here can the thread be cancelled. */
+/* Returns the bytes written, or a negative errno. The thread can be cancelled here. */
 static ssize_t write_or_wait(const struct zn_spool *s)
 {
+    const char *next = s->batch.text.bytes + s->batch.done;
     pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, NULL);
     if (s->write_error != 0)
         poll(NULL, 0, RETRY_MS);
-    ssize_t n = write(s->fd, s->batch.bytes + s->done, chunk_bytes(s));
+    ssize_t n = write(s->fd, next, chunk_bytes(s));
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
         zn_poll_writable(s->fd);
-        n = write(s->fd, s->batch.bytes + s->done, chunk_bytes(s));
+        n = write(s->fd, next, chunk_bytes(s));
     }
     int error = n == 0 || errno == EINTR ? EAGAIN : errno;
     pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
@@ -86,6 +200,15 @@ static void report_error(struct zn_spool *s, int error)
                   strerror(error));
 }
 
+static void note_progress(struct zn_spool *s)
+{
+    s->stalls = 0;
+    while (s->first != s->waiting && s->first->end <= s->batch.done && s->batch.unconfirmed == 0)
+        end_job(s, &s->first, true);
+    if (!has_unwritten_batch(s))
+        zn_text_free(&s->batch.text);
+}
+
 /* Called with the lock, which it releases during the write. */
 static void write_chunk(struct zn_spool *s)
 {
@@ -96,36 +219,60 @@ static void write_chunk(struct zn_spool *s)
     if (!has_hung_up)
         report_error(s, error);
     pthread_mutex_lock(&s->lock);
-    if (n > 0)
-        s->done += (size_t)n;
+    if (n > 0) {
+        s->batch.done += (size_t)n;
+        note_progress(s);
+    }
     if (has_hung_up)
         fail(s, error);
-    if (n > 0 || error != s->write_error)
+    if (n > 0 || error != s->write_error) /* a mere retry would keep a wait from timing out */
         pthread_cond_broadcast(&s->changed);
     s->write_error = error;
+}
+
+/* Called with the lock, which it releases during the wait. The thread can be cancelled there. */
+static void await_confirmation(struct zn_spool *s)
+{
+    struct pollfd fds[] = {{s->confirm_fd, POLLIN, 0}, {s->fd, 0, 0}};
+    eventfd_t lines = 0;
+    pthread_mutex_unlock(&s->lock);
+    pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, NULL);
+    int ready = poll(fds, 2, -1);
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
+    pthread_mutex_lock(&s->lock);
+    if (ready <= 0)
+        return;
+    if (fds[0].revents == 0) {
+        fail(s, EPIPE);
+    } else if (eventfd_read(s->confirm_fd, &lines) != 0 || lines > s->batch.unconfirmed) {
+        fail(s, EPROTO);
+    } else {
+        s->batch.unconfirmed -= lines;
+        note_progress(s);
+    }
+    pthread_cond_broadcast(&s->changed);
 }
 
 static void *run(void *arg)
 {
     struct zn_spool *s = arg;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, NULL);
     pthread_mutex_lock(&s->lock);
-    while (atomic_load(&s->error) == 0) {
-        if (s->done < s->batch.n) {
+    while (atomic_load(&s->error) == 0 && !s->closing) {
+        if (s->batch.done < s->batch.text.n)
             write_chunk(s);
-        } else if (s->lines.n > 0) {
-            zn_text_free(&s->batch);
-            s->batch = s->lines;
-            s->done = 0;
-            s->lines = (struct zn_text){0};
-        } else if (s->closing) {
-            break;
-        } else {
+        else if (s->batch.unconfirmed > 0)
+            await_confirmation(s);
+        else if (s->waiting)
+            begin_batch(s);
+        else
             pthread_cond_wait(&s->changed, &s->lock);
-        }
     }
     pthread_mutex_unlock(&s->lock);
     return NULL;
 }
+
+/* ---- callers ---- */
 
 /* Whether a reader that leaves is the last one. A FIFO has a name, at which another one can open
  * it, and datagrams have an address. */
@@ -139,10 +286,20 @@ static bool can_hang_up(int fd)
     return isatty(fd) || (fstatfs(fd, &fs) == 0 && fs.f_type == PIPEFS_MAGIC);
 }
 
-void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings)
+/* A pipe takes only 16 lines of 4 KiB by default, so the shortest pause of its reader would delay
+ * acks. A size that somebody has chosen stays, and so does the default if the kernel refuses. */
+static void widen_pipe(int fd)
+{
+    constexpr int DEFAULT_BYTES = 64 << 10; /* pipe(7) */
+    if (fcntl(fd, F_GETPIPE_SZ) == DEFAULT_BYTES)
+        fcntl(fd, F_SETPIPE_SZ, 4 * DEFAULT_BYTES);
+}
+
+void zn_spool_open(struct zn_spool *s, int fd, int confirm_fd, struct zn_spool *warnings)
 {
     struct stat file;
-    *s = (struct zn_spool){.fd = fd, .warnings = warnings};
+    *s = (struct zn_spool){
+        .fd = fd, .confirm_fd = confirm_fd, .warnings = warnings, .end = &s->first};
     s->hangup_fd = can_hang_up(fd) ? fd : -1;
     s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     pthread_mutex_init(&s->lock, NULL);
@@ -153,62 +310,31 @@ void zn_spool_open(struct zn_spool *s, int fd, struct zn_spool *warnings)
         fail(s, EBADF);
         return;
     }
+    if (fd == STDOUT_FILENO)
+        widen_pipe(fd);
     s->has_thread = zn_thread_start(&s->thread, ZN_STACK_SMALL, run, s);
     if (!s->has_thread)
         fail(s, EAGAIN);
 }
 
-static uint64_t lines_in(const char *bytes, size_t n)
-{
-    uint64_t lines = 0;
-    for (size_t i = 0; i < n; i++)
-        lines += bytes[i] == '\n';
-    return lines;
-}
-
-static size_t unwritten(const struct zn_spool *s)
-{
-    return atomic_load(&s->error) == 0 ? s->batch.n - s->done + s->lines.n : 0;
-}
-
-static void report_dropped(struct zn_spool *s, bool last)
-{
-    uint64_t now_us = zn_clock_us();
-    uint64_t dropped = 0;
-    pthread_mutex_lock(&s->lock);
-    if (s->warnings != NULL && s->dropped > 0 && atomic_load(&s->error) == 0 &&
-        (last || now_us - s->warned_us >= ZN_SECOND)) {
-        dropped = s->dropped;
-        s->dropped = 0;
-        s->warned_us = now_us;
-    }
-    pthread_mutex_unlock(&s->lock);
-    if (dropped > 0)
-        zn_spool_warn(s->warnings, "%s: %" PRIu64 " line%s dropped",
-                      s->is_file ? "standard output has failed"
-                                 : "the reader of standard output is too slow",
-                      dropped, zn_text_s(dropped));
-}
-
 void zn_spool_put(struct zn_spool *s, struct zn_text *line)
 {
-    pthread_mutex_lock(&s->lock);
-    while (s->is_file && s->write_error == 0 && unwritten(s) > 0 &&
-           unwritten(s) + line->n > ZN_SPOOL_MAX)
-        pthread_cond_wait(&s->changed, &s->lock);
-    bool fits =
-        atomic_load(&s->error) == 0 && !line->failed && unwritten(s) + line->n <= ZN_SPOOL_MAX;
-    if (fits)
-        zn_text_bytes(&s->lines, line->bytes, line->n);
-    if (!fits || s->lines.failed) {
-        uint64_t lines = lines_in(line->bytes, line->failed ? 0 : line->n);
-        s->dropped += lines > 0 ? lines : 1;
-        s->lines.failed = false;
+    struct lines *lines = line->failed || line->n == 0 ? nullptr : malloc(sizeof *lines + line->n);
+    if (lines) {
+        lines->job =
+            (struct zn_spool_job){.format = format_lines, .done = free_lines, .bytes = line->n};
+        memcpy(lines->bytes, line->bytes, line->n);
+        pthread_mutex_lock(&s->lock);
+        while (s->is_file && s->write_error == 0 && s->put_bytes > 0 &&
+               s->put_bytes + line->n > ZN_SPOOL_MAX)
+            pthread_cond_wait(&s->changed, &s->lock);
+        if (atomic_load(&s->error) == 0 && s->put_bytes + line->n <= ZN_SPOOL_MAX)
+            enqueue(s, &lines->job);
+        else
+            free(lines);
+        pthread_mutex_unlock(&s->lock);
     }
-    pthread_cond_broadcast(&s->changed);
-    pthread_mutex_unlock(&s->lock);
     zn_text_free(line);
-    report_dropped(s, false);
 }
 
 void zn_spool_warn(struct zn_spool *to, const char *format, ...)
@@ -221,21 +347,61 @@ void zn_spool_warn(struct zn_spool *to, const char *format, ...)
     zn_spool_put(to, &line);
 }
 
-/* Returns whether everything was written. Holds the lock. */
-static bool wait_for_reader(struct zn_spool *s)
+bool zn_spool_submit(struct zn_spool *s, struct zn_spool_job *job, size_t bytes_max)
 {
-    size_t left = unwritten(s);
-    int stalls = 0;
-    while (left > 0 && stalls < STALLS_MAX) {
-        const struct timespec until = zn_cond_deadline(STALL_US);
-        pthread_cond_timedwait(&s->changed, &s->lock, &until);
-        if (unwritten(s) < left)
-            stalls = 0;
-        else
-            stalls++;
-        left = unwritten(s);
+    pthread_mutex_lock(&s->lock);
+    bool fits = atomic_load(&s->error) == 0 && s->job_bytes < bytes_max;
+    if (fits)
+        enqueue(s, job);
+    pthread_mutex_unlock(&s->lock);
+    return fits;
+}
+
+/* Waits for a moment. Returns false if the reader is stuck. The caller holds the lock. */
+static bool wait_for_progress(struct zn_spool *s)
+{
+    const struct timespec until = zn_cond_deadline(STALL_US);
+    if (s->stalls >= STALLS_MAX)
+        return false;
+    if (pthread_cond_timedwait(&s->changed, &s->lock, &until) == ETIMEDOUT)
+        s->stalls++;
+    return true;
+}
+
+bool zn_spool_write(struct zn_spool *s, struct zn_spool_job *job)
+{
+    assert(!job->done);
+    if (!zn_spool_submit(s, job, SIZE_MAX))
+        return false;
+    pthread_mutex_lock(&s->lock);
+    while (job->state == ZN_SPOOL_QUEUED) {
+        if (!s->is_impatient)
+            pthread_cond_wait(&s->changed, &s->lock);
+        else if (!wait_for_progress(s))
+            cancel_jobs(s);
     }
-    return left == 0;
+    pthread_mutex_unlock(&s->lock);
+    return job->state == ZN_SPOOL_WRITTEN;
+}
+
+void zn_spool_set_impatient(struct zn_spool *s, bool is_impatient)
+{
+    pthread_mutex_lock(&s->lock);
+    s->is_impatient = is_impatient;
+    pthread_cond_broadcast(&s->changed);
+    pthread_mutex_unlock(&s->lock);
+}
+
+void zn_spool_cancel(struct zn_spool *s)
+{
+    pthread_mutex_lock(&s->lock);
+    cancel_jobs(s);
+    pthread_mutex_unlock(&s->lock);
+}
+
+static bool is_busy(const struct zn_spool *s)
+{
+    return atomic_load(&s->error) == 0 && (s->first || has_unwritten_batch(s));
 }
 
 void zn_spool_close(struct zn_spool *s)
@@ -244,21 +410,20 @@ void zn_spool_close(struct zn_spool *s)
     sigset_t before;
     pthread_mutex_lock(&s->lock);
     pthread_sigmask(SIG_UNBLOCK, &stop_signals, &before);
-    bool written = wait_for_reader(s);
+    while (is_busy(s) && wait_for_progress(s)) {
+    }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     s->closing = true;
     pthread_cond_broadcast(&s->changed);
-    if (!written)
+    if (is_busy(s))
         pthread_cancel(s->thread);
     pthread_mutex_unlock(&s->lock);
     if (s->has_thread)
         pthread_join(s->thread, NULL);
-    s->dropped += lines_in(s->batch.bytes + s->done, s->batch.n - s->done) +
-                  lines_in(s->lines.bytes, s->lines.n);
-    zn_text_free(&s->batch);
-    zn_text_free(&s->lines);
+    while (s->first)
+        end_job(s, &s->first, false);
+    zn_text_free(&s->batch.text);
     s->fd = -1;
-    report_dropped(s, true);
     if (s->write_error != 0 && s->write_error != EAGAIN)
         fail(s, s->write_error);
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""No passing failure of standard output or error ends a replica, or its later lines."""
+"""No passing failure of standard output or error ends a replica, or its later lines. A message is
+acked only when its line was written."""
 
 import signal
 
@@ -22,15 +23,21 @@ def send(mesh, *texts):
     succeeds(mesh, "send", "-t", "20s", *texts)
 
 
+def is_not_acked(mesh: Mesh, text: str) -> bool:
+    """Returns when alpha has answered. Its budget ends long before this client's patience."""
+    with mesh.client("alpha") as client:
+        answer = client.ask(client.submit_body(text, budget_ms=100), 20)
+    return answer.have == 0
+
+
 @verbs
 @outputs
-def test_lines_wait_for_standard_output(verb, kind):
+def test_lines_and_acks_wait_for_standard_output(verb, kind):
     with Mesh(1, run=0) as mesh, kind(mesh.dir) as out:
         mesh.procs["alpha"] = proc = mesh.spawn(*out.redirect(1), env.ZMQNET, *verb)
         out.wait_for("peers\n")
         with out.failing(proc):
-            send(mesh, "one")
-            send(mesh, "two")
+            assert is_not_acked(mesh, "one") and is_not_acked(mesh, "two")
             if kind is not machine.StalledReader:
                 wait_until(
                     lambda: proc.err.matching("output failed, and will be retried"), 20, "a warning"
@@ -72,19 +79,50 @@ def test_flaky_writes_lose_no_line():
         ]
 
 
-def test_a_full_output_file_drops_lines_and_blocks_nothing():
-    """More lines than can wait hold nothing up. The exit code tells of the loss."""
+def test_a_full_output_file_refuses_messages_and_blocks_nothing():
     with Mesh(1, run=0) as mesh:
         proc = mesh.spawn(
             "sh", "-c", 'ulimit -f 0; exec "$0" serve -n alpha --json >output', env.ZMQNET
         )
         succeeds(mesh, "wait", "-t", "20s")
-        send(mesh, *["\1" * 60000] * 4)
+        for _ in range(5):
+            assert is_not_acked(mesh, "x" * (15 << 20))
+        done = mesh.zmqnet("send", "-t", "20s", "one more")
+        assert done.code == 8 and "cannot be printed" in done.err, done
         proc.signal(signal.SIGTERM)
         assert proc.wait() == 1
-        assert proc.err.matching("lines? dropped") and proc.err.matching(
-            "cannot be written: File too large"
-        )
+        assert proc.err.matching("cannot be written: File too large")
+
+
+@verbs
+def test_a_stuck_reader_does_not_delay_the_end(verb):
+    with Mesh(1, run=0) as mesh, machine.StalledReader(mesh.dir) as out:
+        proc = mesh.spawn(*out.redirect(1), env.ZMQNET, *verb)
+        out.wait_for("peers\n")
+        with out.failing(proc):
+            assert is_not_acked(mesh, "one")
+            proc.signal(signal.SIGTERM)
+            assert proc.wait(20) == 0
+
+
+def test_a_stuck_reader_loses_no_entry_and_stops_no_other_replica():
+    """The entries that alpha could not print before SIGTERM come after its next start."""
+    entries = ["one", "two", "three"]
+    with Mesh(run=0) as mesh, machine.StalledReader(mesh.dir) as out:
+        serve = [env.ZMQNET, "serve", "-n", "alpha", "--data", "alpha"]
+        proc = mesh.spawn(*out.redirect(1), *serve)
+        for name in ("bravo", "charlie"):
+            mesh.start(name, args=["--data", name])
+        succeeds(mesh, "wait", "--log", "-t", "30s")
+        out.wait_for("peers\n")
+        with out.failing(proc):
+            for entry in entries:
+                send(mesh, "--ordered", "-n", "bravo", entry)
+            proc.signal(signal.SIGTERM)
+            assert proc.wait(30) == 0
+        again = mesh.spawn(*serve)
+        wait_until(lambda: again.out.matching("^apply .* three"), 30, "the last entry")
+        assert [line.split()[-1] for line in again.out.matching("^apply ")] == entries
 
 
 def test_other_verbs_wait_for_a_non_blocking_pipe():

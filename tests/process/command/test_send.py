@@ -320,9 +320,9 @@ def test_empty_standard_input_sends_nothing(args):
 
 
 def test_sixteen_mebibytes_travel():
-    """The largest message by default, to all. It takes a line: the loop waits while the line is made."""
+    """The largest message by default, to all. Its line is not cut."""
     with Mesh() as mesh:
-        sent = mesh.send("-", "-t", "20s", stdin=bytes(16 << 20), seconds=25)
+        sent = mesh.send("-", "-t", "20s", stdin=b"x" * (16 << 20), seconds=25)
         assert sent.code == 0, sent.err
         for name in mesh.names:
-            mesh.wait_delivered(name, r"\x00" * 4096 + "... (16777216 bytes)")
+            mesh.wait_delivered(name, "x" * (16 << 20), 20)

@@ -155,7 +155,7 @@ def test_serve_exits_quietly_when_its_reader_leaves():
 
 
 def test_reader_that_does_not_read_stops_nothing():
-    """Lines are dropped and the loss is reported; the replica goes on answering."""
+    """The replica acks only the lines that its pipe has taken, and a majority needs no more."""
     with Mesh(run=2) as mesh:
         read, write = os.pipe()
         with open(write, "wb") as out:
@@ -164,9 +164,9 @@ def test_reader_that_does_not_read_stops_nothing():
             mesh.wait_up("alpha", mesh.names)
             with mesh.client("alpha") as client:
                 for _ in range(40):
-                    answer = client.submit("x" * 100_000)
-                    assert wire.is_complete(answer, mesh.names), answer
-            wait_until(lambda: proc.err.matching("lines? dropped"), 5, "the drop is reported")
+                    answer = client.submit("x" * 100_000, quorum=2)
+                    assert answer.code == 0, answer
+            assert mesh.peer("alpha", "charlie")["acked"] <= 10
         proc.signal(signal.SIGTERM)
         assert proc.wait(5) in (0, 1)
 

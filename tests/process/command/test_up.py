@@ -210,8 +210,8 @@ def test_child_that_crashes_while_stopping_is_a_failure():
 
 
 def test_last_lines_of_a_killed_child_while_nobody_reads():
-    """The lines are kept for the reader, and the child is started again at once."""
-    messages = [f"message {i:04}" + "." * 1000 for i in range(20)]
+    """The line is kept for the reader, and the child is started again at once."""
+    message = "." * 20000
     with Mesh(run=0) as mesh:
         read, write = os.pipe()
         fcntl.fcntl(write, fcntl.F_SETPIPE_SZ, 4096)
@@ -220,9 +220,11 @@ def test_last_lines_of_a_killed_child_while_nobody_reads():
         with open(read, "r", encoding="utf-8") as lines:
             wait_until(lambda: up.err.matching("3/3 replicas ready"), 5, "all are ready")
             mesh.wait_up("bravo", mesh.names)
-            for message in messages:
-                assert mesh.send(message).code == 0
-            mesh.view("charlie")  # answered in a later turn, so all deliver lines have been written
+            with mesh.client("charlie") as client:
+                client.send(client.submit_body(message, target="charlie"))
+                seen = b""
+                while b"deliver" not in seen:  # `up` prints a line only when it has all of it
+                    seen += os.read(read, 1)
             os.kill(child_of(up, "charlie"), signal.SIGKILL)
             linked = prefixed("charlie", ".* peer.up peer=bravo")
             wait_until(lambda: len(up.err.matching(linked)) == 2, 5, "charlie is there again")
@@ -230,8 +232,7 @@ def test_last_lines_of_a_killed_child_while_nobody_reads():
             up.signal(signal.SIGTERM)
             assert up.wait() == 0
             reader.finish()
-        said = reader.matching(prefixed("charlie", "deliver "))
-        assert [line.split(" ", 5)[-1] for line in said] == messages
+        assert reader.all()[0].split()[-1] == message
 
 
 def test_restart_says_when_all_run_again():

@@ -170,7 +170,7 @@ def test_a_replica_works_when_its_log_lines_cannot_be_written():
 
 
 def test_a_replica_works_when_its_output_fills_the_disk():
-    """The replica reports it and goes on; all acked messages have run, even without a deliver line."""
+    """The replica reports it and goes on; a majority does not need its acks."""
 
     @contextlib.contextmanager
     def fault(mesh):

@@ -72,7 +72,7 @@ def test_every_replica_asks_every_other(count):
 
 
 def test_bodies_of_all_kinds_are_delivered_and_printed():
-    """Empty, not UTF-8, with control bytes, and large: the first 64 KiB are printed, cut between two characters."""
+    """Empty, not UTF-8, with control bytes, and large."""
     bodies = ["", 'say "hi"\n\tand \\ \x1b[31m', "x" + "ü" * 300_000]
     with Mesh(2, run=0) as mesh:
         mesh.start("alpha", "bravo", args=["--json"])
@@ -84,7 +84,7 @@ def test_bodies_of_all_kinds_are_delivered_and_printed():
         lines = mesh.procs["bravo"].out
         wait_until(lambda: len(lines.all()) == 5, 5, "all are delivered")
         got = [json.loads(line) for line in lines.all()[1:]]
-        assert [line["message"] for line in got[:3]] == [*bodies[:2], bodies[2][: 1 << 15]]
+        assert [line["message"] for line in got[:3]] == bodies
         assert got[2]["bytes"] == 600_001
         assert got[3]["message_base64"] == "/wD+"
 

@@ -3,8 +3,8 @@
  * `zmqnet serve`: one replica in the foreground.
  *
  * The node has a thread of its own, whose callbacks put lines into the two outputs (spool.c). The
- * main thread waits for signals. So neither a slow reader nor a signal delays a message. A slow
- * reader loses lines, which are counted and reported.
+ * main thread waits for signals. A message is acked, and an entry counts as applied, only when its
+ * line has been written. So a slow reader delays these answers, but never the node's loop.
  *
  * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again. A machine of a
  * managed cluster has no such file. It closes and opens its node again after a join or a recovery.
@@ -23,6 +23,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
@@ -126,61 +127,120 @@ static void log_event(struct server *s, enum zmqnet_level level, const char *id,
         zmqnet_http_log(s->http, level, id, text);
 }
 
-/* How many bytes of a body to print. Formatting blocks the loop, so the rest is not even read.
- * UTF-8 is truncated at a character boundary. */
-static size_t printed(const void *body, size_t n, size_t max)
+/* The line for a message, or for an entry of the replicated log. */
+struct body_line {
+    struct zn_spool_job job;
+    const struct server *server;
+    const char *from; /* nullptr: an entry */
+    uint64_t index;   /* of an entry */
+    struct zmqnet_id id;
+    const void *body;
+    size_t body_bytes;
+};
+
+/* A copy of a message that waits to be printed. */
+struct unprinted {
+    struct body_line line;
+    zmqnet_node *node;
+    uint64_t token;
+    char from[ZN_NAME_MAX + 1];
+    char body[];
+};
+
+static void format_body_line(const struct zn_spool_job *job, struct zn_text *out)
 {
-    if (n <= max)
-        return n;
-    size_t text = zn_utf8_prefix(body, max);
-    return text + 4 > max ? text : max;
+    const struct body_line *line = (const struct body_line *)job;
+    if (line->server->o->json) {
+        struct zn_text object = {0};
+        if (line->from)
+            zn_json_add(&object, "{'v':1,'event':'deliver','from':%s", line->from);
+        else
+            zn_json_add(&object, "{'v':1,'event':'apply','index':%ju", line->index);
+        zn_json_add(&object, "'id':%s,'bytes':%zu", ZN_ID(line->id), line->body_bytes);
+        zn_json_body(&object, "message", line->body, line->body_bytes);
+        zn_json_add(&object, "}\n");
+        zn_text_bytes(out, object.bytes, object.n);
+        out->failed |= object.failed;
+        zn_text_free(&object);
+        return;
+    }
+    if (line->from)
+        zn_text_printf(out, "deliver %s %s ", line->from, ZN_ID(line->id));
+    else
+        zn_text_printf(out, "apply %ju %s ", line->index, ZN_ID(line->id));
+    zn_text_escaped(out, line->body, line->body_bytes);
+    zn_text_add(out, "\n");
 }
 
-/* A line for a message, or for an entry of the replicated log: `from` is NULL. */
-static int put_body(struct server *s, const char *from, uint64_t index, struct zmqnet_id of,
-                    const void *body, size_t n)
+static void answer_printed(struct zn_spool_job *job)
 {
-    struct zn_text line = {0};
-    if (s->o->quiet)
-        return 0;
-    if (s->o->json) {
-        if (from != NULL)
-            zn_json_add(&line, "{'v':1,'event':'deliver','from':%s", from);
-        else
-            zn_json_add(&line, "{'v':1,'event':'apply','index':%ju", index);
-        zn_json_add(&line, "'id':%s,'bytes':%zu", ZN_ID(of), n);
-        zn_json_body(&line, "message", body, printed(body, n, ZN_PRINTED_JSON_MAX));
-        zn_json_add(&line, "}\n");
-    } else {
-        size_t shown = printed(body, n, ZN_PRINTED_MAX);
-        if (from != NULL)
-            zn_text_printf(&line, "deliver %s %s ", from, ZN_ID(of));
-        else
-            zn_text_printf(&line, "apply %ju %s ", index, ZN_ID(of));
-        zn_text_escaped(&line, body, shown);
-        if (shown < n)
-            zn_text_printf(&line, "... (%zu bytes)", n);
-        zn_text_add(&line, "\n");
-    }
-    put_ready(s);
-    zn_spool_put(&s->out, &line);
-    return 0;
+    static const char why[] = "the message could not be written to standard output";
+    struct unprinted *m = (struct unprinted *)job;
+    int code = job->state == ZN_SPOOL_WRITTEN ? 0 : ZMQNET_CODE_MAYBE_DONE;
+    /* An answer without a reply fails only if the node has stopped. */
+    if (code == 0 || zmqnet_answer(m->node, m->token, code, why, sizeof why - 1) != 0)
+        (void)!zmqnet_answer(m->node, m->token, code, nullptr, 0);
+    free(m);
 }
 
 static int on_message(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
 {
-    (void)node;
-    return put_body(arg, m->from, 0, m->id, m->body, m->body_bytes);
+    static const char why[] = "the message cannot be printed, because standard output does not "
+                              "take more lines. Check the program or the disk that receives them";
+    struct server *s = arg;
+    if (s->o->quiet)
+        return 0;
+    put_ready(s);
+    struct unprinted *copy = malloc(sizeof *copy + m->body_bytes);
+    if (!copy)
+        return ZMQNET_CODE_TRY_ANOTHER;
+    *copy = (struct unprinted){
+        .line.job.format = format_body_line,
+        .line.job.done = answer_printed,
+        .line.job.bytes = sizeof *copy + m->body_bytes,
+        .line.server = s,
+        .line.from = copy->from,
+        .line.id = m->id,
+        .line.body = copy->body,
+        .line.body_bytes = m->body_bytes,
+        .node = node,
+        .token = m->token,
+    };
+    snprintf(copy->from, sizeof copy->from, "%s", m->from);
+    if (m->body_bytes > 0)
+        memcpy(copy->body, m->body, m->body_bytes);
+    if (zn_spool_submit(&s->out, &copy->line.job, ZN_UNPRINTED_MAX))
+        return ZMQNET_LATER;
+    free(copy);
+    int rc = zmqnet_answer(node, m->token, ZMQNET_CODE_TRY_ANOTHER, why, sizeof why - 1);
+    return rc == 0 ? ZMQNET_LATER : ZMQNET_CODE_TRY_ANOTHER;
 }
 
 /* ---- the replicated log; the printed lines are the state ---- */
 
+/* Runs in the log's own thread, which may block. An entry that was not printed is not applied, so
+ * no snapshot covers it, and the next start prints it. */
 static int on_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                     void *arg)
 {
-    (void)reply;
-    (void)reply_bytes;
-    return put_body(arg, NULL, entry->index, entry->id, entry->body, entry->body_bytes);
+    static const char why[] = "its line could not be written to standard output";
+    struct server *s = arg;
+    struct body_line line = {
+        .job = {.format = format_body_line, .bytes = entry->body_bytes},
+        .server = s,
+        .index = entry->index,
+        .id = entry->id,
+        .body = entry->body,
+        .body_bytes = entry->body_bytes,
+    };
+    if (s->o->quiet)
+        return 0;
+    put_ready(s);
+    if (zn_spool_write(&s->out, &line.job))
+        return 0;
+    *reply = why;
+    *reply_bytes = sizeof why - 1;
+    return ZMQNET_CANNOT_APPLY;
 }
 
 static int save_nothing(FILE *to, void *arg)
@@ -496,6 +556,7 @@ static void stop(struct server *s)
     zn_notify("STOPPING=1");
     if (s->http != NULL)
         zmqnet_http_ready(s->http, false);
+    zn_spool_set_impatient(&s->out, true);
     if (s->raft != NULL)
         zmqnet_raft_transfer_leadership(s->raft);
     zmqnet_stop(s->node, GRACE_MS);
@@ -503,7 +564,12 @@ static void stop(struct server *s)
 
 static void close_node(struct server *s)
 {
+    zn_spool_set_impatient(&s->out, true);
     zmqnet_raft_close(&s->raft);
+    if (s->node != NULL)
+        zmqnet_stop(s->node, 0);
+    zn_spool_cancel(&s->out); /* no job may answer a node that has been freed */
+    zn_spool_set_impatient(&s->out, false);
     zmqnet_close(&s->node);
     zmqnet_http_close(&s->http);
 }
@@ -601,8 +667,9 @@ int zn_cmd_serve(const struct zn_options *o)
     if (s.peers != NULL && o->name == NULL)
         zn_command_check_name(o, s.peers, NULL); /* there has to be one */
     int signal_fd = zn_command_signal_fd(o, SIGHUP);
-    zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
-    zn_spool_open(&s.err, STDERR_FILENO, NULL);
+    int confirm_fd = getenv(ZN_SPOOL_RELAYED_VARIABLE) != NULL ? STDIN_FILENO : -1;
+    zn_spool_open(&s.out, STDOUT_FILENO, confirm_fd, &s.err);
+    zn_spool_open(&s.err, STDERR_FILENO, -1, NULL);
     if (s.out.error == 0)
         rc = run(&s, signal_fd);
     close_node(&s);

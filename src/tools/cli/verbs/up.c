@@ -6,6 +6,10 @@
  * program in its own process group, so that Ctrl-C reaches only the parent. The kernel terminates
  * the children if the parent dies.
  *
+ * The parent tells each child how many of its lines were written to standard output, because the
+ * child acks a message only then. A child has one batch of lines under way at a time, which bounds
+ * the parent's memory.
+ *
  * The parent reports a child that dies and, with --restart, restarts it after a second; but not
  * after exit code 2 or 7, which mean wrong arguments, files or keys.
  *
@@ -21,6 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
@@ -32,6 +37,7 @@
 #include "base/units.h"
 #include "mesh/transport/limits.h"
 #include "os/clock.h"
+#include "os/poller.h"
 #include "os/volume.h"
 #include "tools/cli/command.h"
 #include "tools/cli/notify.h"
@@ -55,6 +61,7 @@ struct child {
         int fd;                 /* -1: closed */
         struct zn_text pending; /* an incomplete line */
     } out, err;
+    int confirm_fd;    /* the child's zn_spool.confirm_fd, while it runs */
     uint64_t start_us; /* when to start it; UINT64_MAX: not again */
 };
 
@@ -72,6 +79,50 @@ struct up {
 
 /* ---- output ---- */
 
+/* Lines of a child's standard output. */
+struct relayed {
+    struct zn_spool_job job;
+    struct zn_text text;
+    uint64_t lines_n;
+    int confirm_fd; /* a duplicate, because the child may be restarted meanwhile */
+};
+
+static void format_relayed(const struct zn_spool_job *job, struct zn_text *out)
+{
+    const struct relayed *r = (const struct relayed *)job;
+    zn_text_bytes(out, r->text.bytes, r->text.n);
+}
+
+static void confirm_relayed(struct zn_spool_job *job)
+{
+    struct relayed *r = (struct relayed *)job;
+    if (job->state == ZN_SPOOL_WRITTEN)
+        eventfd_write(r->confirm_fd, r->lines_n);
+    close(r->confirm_fd);
+    zn_text_free(&r->text);
+    free(r);
+}
+
+/* Takes `text` if it returns true. */
+[[nodiscard]] static bool relay(struct up *u, const struct child *c, struct zn_text *text,
+                                uint64_t lines_n)
+{
+    struct relayed *r = text->failed ? nullptr : malloc(sizeof *r);
+    if (!r)
+        return false;
+    *r = (struct relayed){
+        .job = {.format = format_relayed, .done = confirm_relayed, .bytes = text->n},
+        .text = *text,
+        .lines_n = lines_n,
+        .confirm_fd = fcntl(c->confirm_fd, F_DUPFD_CLOEXEC, 0),
+    };
+    if (r->confirm_fd >= 0 && zn_spool_submit(&u->out, &r->job, SIZE_MAX))
+        return true;
+    zn_fd_close(&r->confirm_fd);
+    free(r);
+    return false;
+}
+
 static void on_ready(struct up *u, struct child *c)
 {
     size_t ready = 0;
@@ -87,54 +138,71 @@ static void on_ready(struct up *u, struct child *c)
 
 /* Each line of text gets the name of the replica, and so does each event in JSON; `ready` already
  * has it. */
-static void forward_line(struct up *u, struct child *c, bool is_out, const char *line, size_t n)
+static void label_line(struct up *u, struct child *c, bool is_out, const char *line, size_t n,
+                       struct zn_text *out)
 {
     static const char event[] = "{\"v\":1,\"event\":";
-    struct zn_text text = {0};
     bool json = is_out && u->o->json;
     const char *ready = json ? "{\"v\":1,\"event\":\"ready\"" : "ready ";
     bool is_ready = is_out && strncmp(line, ready, strlen(ready)) == 0;
     if (!json) {
-        zn_text_add(&text, c->label);
+        zn_text_add(out, c->label);
     } else if (!is_ready && strncmp(line, event, strlen(event)) == 0) {
         size_t head = strlen(event) + strcspn(line + strlen(event), ",\n");
-        zn_text_printf(&text, "%.*s,\"name\":\"%s\"", (int)head, line, c->name);
+        zn_text_printf(out, "%.*s,\"name\":\"%s\"", (int)head, line, c->name);
         line += head;
         n -= head;
     }
-    zn_text_bytes(&text, line, n);
-    zn_spool_put(is_out ? &u->out : &u->err, &text);
+    zn_text_bytes(out, line, n);
     if (is_ready)
         on_ready(u, c);
+}
+
+/* A child whose standard output is closed acks nothing more, and exits. */
+static void close_stream(struct stream *s)
+{
+    zn_fd_close(&s->fd);
+    zn_text_free(&s->pending);
 }
 
 static void read_lines(struct up *u, struct child *c, struct stream *s)
 {
     static char bytes[READ_BYTES];
+    bool is_out = s == &c->out;
     ssize_t n = read(s->fd, bytes, sizeof bytes);
-    if (s->pending.failed) /* out of memory: drop this fragment, and carry on */
-        zn_text_free(&s->pending);
-    if (n > 0) {
+    size_t searched = s->pending.n;
+    if (n > 0)
         zn_text_bytes(&s->pending, bytes, (size_t)n);
-    } else {
-        close(s->fd);
-        s->fd = -1;
-        if (s->pending.n > 0)
-            zn_text_bytes(&s->pending, "\n", 1);
-    }
+    else if (s->pending.n > 0 && !is_out) /* a part of a message must not look like a whole one */
+        zn_text_bytes(&s->pending, "\n", 1);
+
+    struct zn_text text = {0};
+    uint64_t lines_n = 0;
     size_t done = 0;
-    while (done < s->pending.n) {
-        const char *line = s->pending.bytes + done;
-        const char *end = memchr(line, '\n', s->pending.n - done);
+    while (searched < s->pending.n) {
+        const char *end = memchr(s->pending.bytes + searched, '\n', s->pending.n - searched);
         if (end == NULL)
             break;
-        size_t line_bytes = (size_t)(end + 1 - line);
-        forward_line(u, c, s == &c->out, line, line_bytes);
-        done += line_bytes;
+        searched = (size_t)(end + 1 - s->pending.bytes);
+        label_line(u, c, is_out, s->pending.bytes + done, searched - done, &text);
+        done = searched;
+        lines_n++;
     }
     s->pending.n -= done;
-    if (s->pending.n > 0)
+    if (done > 0)
         memmove(s->pending.bytes, s->pending.bytes + done, s->pending.n);
+
+    bool is_lost = s->pending.failed;
+    if (!is_out) {
+        zn_spool_put(&u->err, &text);
+    } else if (lines_n > 0 && !relay(u, c, &text, lines_n)) {
+        zn_text_free(&text);
+        is_lost = true;
+    }
+    if (n <= 0 || (is_lost && is_out))
+        close_stream(s);
+    else if (is_lost) /* out of memory: drop this fragment, and carry on */
+        zn_text_free(&s->pending);
 }
 
 /* ---- a child ---- */
@@ -182,11 +250,11 @@ static void exec_replica(const struct up *u, struct child *c, const int out[2], 
         unsetenv(name);
     }
     unsetenv("NOTIFY_SOCKET");
-    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    setenv(ZN_SPOOL_RELAYED_VARIABLE, "1", 1);
     setpgid(0, 0);
     prctl(PR_SET_PDEATHSIG, SIGTERM);
-    if (getppid() != parent || dup2(null, STDIN_FILENO) < 0 || dup2(out[1], STDOUT_FILENO) < 0 ||
-        dup2(err[1], STDERR_FILENO) < 0)
+    if (getppid() != parent || dup2(c->confirm_fd, STDIN_FILENO) < 0 ||
+        dup2(out[1], STDOUT_FILENO) < 0 || dup2(err[1], STDERR_FILENO) < 0)
         _exit(ZN_EXIT_FAILED);
     execv("/proc/self/exe", (char *const *)args);
     zn_output_warn("/proc/self/exe cannot be run: %s", strerror(errno));
@@ -205,6 +273,7 @@ static void on_child_exit(struct up *u, struct child *c, int status)
         code = WTERMSIG(status);
     size_t running = 0;
     c->pid = 0;
+    zn_fd_close(&c->confirm_fd);
     for (size_t i = 0; i < u->n; i++)
         running += u->children[i].pid != 0;
     /* SIGTERM kills a child before the child has set up its signals; nothing was open then. */
@@ -234,7 +303,8 @@ static void start(struct up *u, struct child *c)
     pid_t pid = -1;
     assert(c->pid == 0);
     c->start_us = UINT64_MAX;
-    if (pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0)
+    c->confirm_fd = eventfd(0, EFD_CLOEXEC);
+    if (c->confirm_fd >= 0 && pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0)
         pid = fork();
     if (pid == 0)
         exec_replica(u, c, out, err, parent);
@@ -325,10 +395,15 @@ static bool run_once(struct up *u)
     }
     if (!has_children || poll(fds, 3 + 2 * u->n, zn_clock_left_ms(next_us)) < 0)
         return has_children;
+    bool is_output_gone = fds[1].revents != 0 || fds[2].revents != 0;
+    if (is_output_gone)
+        stop(u);
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
         int status = -1;
-        if (streams[2 * i].revents != 0)
+        if (is_output_gone)
+            close_stream(&c->out);
+        else if (streams[2 * i].revents != 0)
             read_lines(u, c, &c->out);
         if (streams[2 * i + 1].revents != 0)
             read_lines(u, c, &c->err);
@@ -340,8 +415,6 @@ static bool run_once(struct up *u)
     if (fds[0].revents != 0)
         on_signal(u);
     kill_due(u);
-    if (fds[1].revents != 0 || fds[2].revents != 0)
-        stop(u);
     return true;
 }
 
@@ -393,8 +466,8 @@ int zn_cmd_up(const struct zn_options *o)
     u.peers = zn_command_peers(o, true);
     prepare_children(&u);
     u.signal_fd = zn_command_signal_fd(o, SIGHUP);
-    zn_spool_open(&u.out, STDOUT_FILENO, &u.err);
-    zn_spool_open(&u.err, STDERR_FILENO, NULL);
+    zn_spool_open(&u.out, STDOUT_FILENO, -1, &u.err);
+    zn_spool_open(&u.err, STDERR_FILENO, -1, NULL);
     bool writable = u.out.error == 0;
     while (writable && run_once(&u)) {
     }
