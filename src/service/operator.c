@@ -9,6 +9,7 @@
 
 #include "base/errors.h"
 #include "base/parse.h"
+#include "base/remedy.h"
 #include "os/latch.h"
 #include "service/core/limits.h"
 
@@ -88,6 +89,8 @@ static int explain(const zmqnet_result *result, bool is_append, struct zmqnet_di
         return zn_error_set(
             diag, ZMQNET_ESECURITY,
             "the key does not have the right \"operate\", which this request needs");
+    if (result->cause == ZMQNET_CAUSE_STRANGER)
+        return zn_error_set(diag, ZMQNET_ESECURITY, ZN_STRANGER_TEXT);
     if (rc == ZMQNET_ENEVERSENT && zn_cause_is_security(result->cause))
         return zn_error_set(diag, ZMQNET_ESECURITY, "no replica was reached (%s)", cause);
     if (rc == ZMQNET_ENOLOG)

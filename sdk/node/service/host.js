@@ -272,6 +272,7 @@ export class Host {
             this.#isReady = results.every(({ reply }) => JSON.parse(reply) !== null);
         } catch (error) {
             explain(error, { noun: "query", target: this.#programs.join(" or "), isService: true });
+            if (error.receipt?.cause === "STRANGER") throw error; // waiting would not help
             const { peers } = this.#settings;
             const detail = isOutage(error) ? "" : `: ${error.message}`;
             this.#waitsFor = `this process is only a client of ${peers}${detail}`;

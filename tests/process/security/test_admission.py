@@ -103,7 +103,8 @@ def test_every_command_tells_a_stranger_the_cures():
         ):
             done = mesh.zmqnet(*command, at=STRANGER)
             said = done.out + done.err
-            assert done.code == 7 and "with keys, or with security set to none" in said, done
+            assert done.code == 7, done
+            assert names_the_cures(said) or "with keys, or with security set to none" in said, done
 
 
 @hosts
@@ -382,3 +383,32 @@ def test_the_packages_explain_a_refusal_and_obey_the_variable(language):
             done = mesh.run_at(STRANGER, *program, "client", extra_env=python.ENVIRONMENT)
             assert done.code == 0 if environment else names_the_cures(done.err), done.err
             mesh.kill("alpha")
+
+
+SERVICE_IN_PYTHON = """
+import dataclasses, zmqnet
+@dataclasses.dataclass
+class Counter:
+    total: int = 0
+    @zmqnet.command
+    def add(self) -> None:
+        self.total += 1
+zmqnet.open(Counter, peers="peers.json")
+"""
+SERVICE_IN_NODE = """
+import { open, service } from "zmqnet";
+const Counter = service({ name: "Counter", state: () => ({}), commands: { add() {} } });
+await open(Counter, { peers: "peers.json" });
+"""
+
+
+@hosts
+@python.unsanitized
+def test_a_stranger_does_not_wait_for_a_service():
+    with Hosts() as mesh:
+        mesh.start("alpha")
+        nodejs.install(mesh)
+        (mesh.dir / "program.mjs").write_text(SERVICE_IN_NODE)
+        for program in [sys.executable, "-c", SERVICE_IN_PYTHON], ["node", "program.mjs"]:
+            done = mesh.run_at(STRANGER, *program, extra_env=python.ENVIRONMENT)
+            assert done.code == 1 and names_the_cures(done.err), done.err

@@ -23,7 +23,7 @@ from .._explain import Facts, explain
 from .._threads import Mailbox, Thread, locked
 from ..health import Health
 from ..peers import Peers
-from ..results import Error, NoLeader, check
+from ..results import Error, NoLeader, cause_text, check
 from ..watch import is_outage
 from . import process
 from .election import SEVERAL, Election, services_in
@@ -321,6 +321,8 @@ class Host:
                 self.is_ready = all(result.reply != b"null" for result in results)
             except Error as error:
                 explain(error, Facts("query", target=" or ".join(self._programs), is_service=True))
+                if error.receipt and error.receipt.why == cause_text(lib.CAUSE_STRANGER):
+                    raise  # waiting would not help
                 detail = "" if is_outage(error) else f": {error}"
                 self.waits_for = f"this process is only a client of {settings.peers}{detail}"
                 problems = self._health.problems if self._health and settings.is_managed else []
