@@ -138,9 +138,7 @@ ZMQNET_API const char *zmqnet_version(void);
 
 /* A diagnostic: an error or a warning about the input. `text` states the location, the problem and
  * the remedy, and does not end with a full stop. The location is the file, with line and column if
- * they are known, or the path of a value, as in "peers.json: replicas[1].port".
- * Never grows, because programs allocate arrays of this struct. New information can go into the
- * text. */
+ * they are known, or the path of a value, as in "peers.json: replicas[1].port". */
 struct zmqnet_diag {
     int code;         /* an error code, or 0 for a warning */
     int line, column; /* counted from 1; 0 if unknown */
@@ -369,7 +367,7 @@ ZMQNET_API void zmqnet_peers_free(zmqnet_peers **peers);
 
 typedef struct zmqnet_node zmqnet_node;
 
-/* The id of a call. Never grows. */
+/* The id of a call. */
 struct zmqnet_id {
     uint64_t origin; /* random, and new for each incarnation of the caller; 0 means no id */
     uint64_t seq;    /* counts up from 1 */
@@ -989,8 +987,7 @@ enum zmqnet_item_kind {
     ZMQNET_ITEM_RESULT,  /* `data` is a zmqnet_result (zmqnet_raft.h), or NULL if memory ran out */
 };
 
-/* An item from a queue. Never grows, because programs allocate arrays of this struct. New
- * information is added as a new kind, or as part of `data`. */
+/* An item from a queue. */
 struct zmqnet_item {
     enum zmqnet_item_kind kind;
     int status; /* the status of the receipt or result */
@@ -1097,7 +1094,7 @@ struct zmqnet_raft_member {
     uint32_t clock_skew_s;
 };
 
-/* One function of a service that uses the service core, as one replica sees it. Never grows. */
+/* One function of a service that uses the service core, as one replica sees it. */
 struct zmqnet_function_status {
     const char *kind; /* "command", "query", "timer", "periodic" or "task" */
     const char *name;
@@ -1121,7 +1118,7 @@ struct zmqnet_function_status {
 };
 
 /* One replica's view of the shards of a log. If the log is not sharded, all numbers are 0 and all
- * strings are "". Never grows, because it lies inside struct zmqnet_raft_status. */
+ * strings are "". */
 struct zmqnet_raft_shards {
     uint32_t count;     /* the number of shards, or 0 if the log is not sharded */
     uint32_t held_n;    /* shards in which this replica votes */
@@ -1329,7 +1326,7 @@ struct zmqnet_raft_status {
 ZMQNET_API const struct zmqnet_raft_member *
 zmqnet_raft_status_member(const struct zmqnet_raft_status *log, size_t i);
 
-/* The state of a connection, reported by the replica at one end. Never grows. */
+/* The state of a connection, reported by the replica at one end. */
 struct zmqnet_connection {
     uint8_t state; /* an enum zmqnet_state, or 0 if unknown; later versions may add values */
     uint8_t cause; /* an enum zmqnet_cause; later versions may add values */

@@ -227,7 +227,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_revoke(const char *dir, const char 
 
 /* ---- operations: recovery ------------------------------------------------------------------- */
 
-/* What a recovery has done. Never grows. */
+/* What a recovery has done. */
 struct zmqnet_recovery {
     /* Acknowledged writes may be missing. It is false only if the surviving machines are known to
      * have stored every acknowledged write, and no backup was used. */

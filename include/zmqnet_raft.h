@@ -134,7 +134,7 @@ struct zmqnet_snapshot {
 };
 
 /* The last entry that was applied to an on-disk state, as reported by `sync`. Both fields are 0 if
- * no entry has been applied. Never grows. */
+ * no entry has been applied. */
 struct zmqnet_position {
     uint64_t log_id;
     uint64_t index;
@@ -216,7 +216,7 @@ struct zmqnet_shard {
 
 /* ---- a log ---------------------------------------------------------------------------------- */
 
-/* Scheduled backups (docs/guides/backup.md). Never grows. */
+/* Scheduled backups (docs/guides/backup.md). */
 struct zmqnet_backup_schedule {
     /* The directory, or NULL for no scheduled backups. It is created if its parent exists. Other
      * logs and replicas may use the same directory. */
@@ -593,7 +593,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *
 /* ---- appends, queries and reads ------------------------------------------------------------- */
 
 /* Identifies the first attempt of an append, so that retrying does not apply the append twice. A
- * zeroed token means that there was no earlier attempt. Never grows. */
+ * zeroed token means that there was no earlier attempt. */
 struct zmqnet_retry_token {
     struct zmqnet_id id;
     uint64_t since; /* the index of an entry that was committed before the first attempt */
@@ -931,7 +931,7 @@ ZMQNET_API void zmqnet_raft_set_problem(zmqnet_raft *raft, const char *text);
 
 /* A histogram of the durations measured since the log was opened. counts[i] is the number of
  * durations that exceed the previous bucket's bound and are at most ZMQNET_TIMING_BOUND_US(i). The
- * last bucket has no upper bound. Never grows. */
+ * last bucket has no upper bound. */
 #define ZMQNET_TIMING_BUCKETS 22
 #define ZMQNET_TIMING_BOUND_US(i) (UINT64_C(32) << (i))
 struct zmqnet_timing {

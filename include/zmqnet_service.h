@@ -68,7 +68,7 @@ enum zmqnet_function_kind { ZMQNET_FUNCTION_COMMAND, ZMQNET_FUNCTION_QUERY, ZMQN
 
 /* A function of the service. Stored work refers to a function by its name, and waits if the
  * leader's release lacks that name. A command or a query is only a name for a part of what
- * `execute` or `query` does. Never grows. */
+ * `execute` or `query` does. */
 struct zmqnet_function {
     const char *name; /* 1 to 255 bytes of UTF-8, without spaces, quotes or backslashes */
     enum zmqnet_function_kind kind;
@@ -115,7 +115,6 @@ struct zmqnet_migration {
     int (*run)(zmqnet_txn *txn, struct zmqnet_diag *diag, void *arg);
 };
 
-/* Never grows. */
 struct zmqnet_core_options {
     const struct zmqnet_function *functions; /* copied; may be NULL if functions_n is 0 */
     size_t functions_n;                      /* at most ZMQNET_FUNCTIONS_MAX */
@@ -231,7 +230,6 @@ ZMQNET_API void zmqnet_service_close(zmqnet_service **service);
  * are ZMQNET_EINVAL for an undeclared function or an invalid key or time, and ZMQNET_ESTATE if the
  * service does not use the core. */
 
-/* Never grows. */
 struct zmqnet_timer {
     /* 1 to 1020 bytes. The timer replaces any timer with the same key. With NULL, the timer can be
      * neither replaced nor cancelled. */
@@ -293,7 +291,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const 
 
 /* ---- the service core: in a migration ------------------------------------------------------- */
 
-/* A stored timer or task. Never grows. */
+/* A stored timer or task. */
 struct zmqnet_stored_work {
     const char *id; /* read only; not followed by a NUL */
     size_t id_bytes;
@@ -344,7 +342,7 @@ ZMQNET_API bool zmqnet_task_wait(zmqnet_task *task, uint32_t timeout_ms);
  * Any thread, but not a callback. They block for at most timeout_ms per request, and need one
  * request for each few hundred items. */
 
-/* The service to operate on. Never grows. */
+/* The service to operate on. */
 struct zmqnet_operator {
     zmqnet_node *client; /* a client or a replica, as for zmqnet_raft_submit() */
     const char *log;     /* the name of the log. NULL selects the replicas' only log */
@@ -360,7 +358,7 @@ enum zmqnet_work_state {
     ZMQNET_WORK_ANY,
 };
 
-/* Selects timers, periodic commands and tasks. All zero selects the failing ones. Never grows. */
+/* Selects timers, periodic commands and tasks. All zero selects the failing ones. */
 struct zmqnet_work_selection {
     /* If not NULL: exactly the items with these ids, which must be UTF-8. The other members are
      * then ignored. */

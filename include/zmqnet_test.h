@@ -43,8 +43,7 @@
 extern "C" {
 #endif
 
-/* A message that a replica's handler has received, with the outcome that the sender knows.
- * Never grows. */
+/* A message that a replica's handler has received, with the outcome that the sender knows. */
 struct zmqnet_test_message {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;

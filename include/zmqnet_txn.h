@@ -41,7 +41,7 @@ typedef struct zmqnet_txn zmqnet_txn;
  * value plus 6 bytes, even if the transaction has written the same key before. */
 #define ZMQNET_TXN_MAX (512u << 20)
 
-/* A key and its value. Never grows. */
+/* A key and its value. */
 struct zmqnet_record {
     const void *key; /* never NULL in a record that the library returns */
     size_t key_bytes;
@@ -49,8 +49,7 @@ struct zmqnet_record {
     size_t value_bytes;
 };
 
-/* Selects the keys that meet all of the following conditions. A zeroed struct selects every key.
- * Never grows. */
+/* Selects the keys that meet all of the following conditions. A zeroed struct selects every key. */
 struct zmqnet_key_range {
     const void *prefix; /* the key begins with these bytes */
     size_t prefix_bytes;
