@@ -445,7 +445,7 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(NO_RIGHT, 40, "the key that was used does not allow this")                                   \
     X(REMOVED, 41, "removed from the peers file")                                                  \
     X(LARGE_LOST, 42, "large packets are lost in transit, so smaller packets are used")            \
-    X(STRANGER, 43, "admits clients on this host only with keys, or with security set to none")
+    X(STRANGER, 43, "requires keys, or security set to none, for a client at this address")
 
 enum zmqnet_cause {
 #define ZMQNET_CAUSE_ENUM(name, value, text) ZMQNET_CAUSE_##name = value,

@@ -20,7 +20,7 @@ const ADVICE = {
     NO_RIGHT: 'Use a key whose "may" in the peers file, or whose grant, allows this call',
     STRANGER:
         "Give the mesh keys with `zmqnet keys init`, or admit every client with " +
-        `"security": "none" in the replicas' peers file`,
+        `"security": "none" in the replicas' peers file. Then restart the replicas`,
     LEGACY: "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out",
 };
 

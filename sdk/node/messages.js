@@ -7,6 +7,7 @@ import { tooLarge } from "./explain.js";
 
 const UNREAD_BYTES_MAX = 64 << 20;
 const OVERHEAD_BYTES = 4096; // charged for each message, so at most 16384 wait
+const LOOP_WAIT_MS = 1000; // less than the default timeout of a call
 const END = { value: undefined, done: true };
 
 export class Message {
@@ -46,7 +47,7 @@ export class Message {
 const sizeOf = (message) => OVERHEAD_BYTES + message.body.length;
 
 /* The program's loops over the replica are its message handler. Without one, messages are refused,
- * as in the C library. */
+ * as in the C library. They first wait briefly, because the program may be about to begin a loop. */
 export class Inbox {
     #unread = [];
     #unreadBytes = 0;
@@ -54,6 +55,7 @@ export class Inbox {
     #loopCount = 0;
     #hasEnded = false;
     #refusal;
+    #timer; // runs while messages wait without a loop
 
     constructor(hasLog) {
         const remedy = hasLog
@@ -65,13 +67,12 @@ export class Inbox {
     add(message) {
         if (this.#readers.length > 0) {
             this.#readers.shift()({ value: message, done: false });
-        } else if (this.#loopCount === 0) {
-            this.#refuse(message);
         } else if (this.#unreadBytes >= UNREAD_BYTES_MAX) {
             message.refuse(TRY_ANOTHER);
         } else {
             this.#unread.push(message);
             this.#unreadBytes += sizeOf(message);
+            this.#awaitLoop();
         }
     }
 
@@ -99,9 +100,18 @@ export class Inbox {
     }
 
     #closeLoop() {
-        if (--this.#loopCount > 0) return;
-        this.#unreadBytes = 0;
-        for (const message of this.#unread.splice(0)) this.add(message);
+        this.#loopCount--;
+        this.#awaitLoop();
+    }
+
+    #awaitLoop() {
+        if (this.#loopCount > 0 || this.#unread.length === 0) return;
+        this.#timer ??= setTimeout(() => {
+            this.#timer = undefined;
+            if (this.#loopCount > 0 || this.#hasEnded) return;
+            this.#unreadBytes = 0;
+            for (const message of this.#unread.splice(0)) this.#refuse(message);
+        }, LOOP_WAIT_MS).unref();
     }
 
     #next() {

@@ -129,6 +129,13 @@ def test_a_replica_that_cannot_start_leaves_the_cluster_of_one_intact(machines):
     wait_until(lambda: not file.exists(), 30, "the cluster of one is dissolved")
 
 
+@each_program
+def test_a_replica_of_the_default_peers_file_needs_no_creation(machines):
+    machines.path.write_text(peers_text({"alpha": machines.port["alpha"]}))
+    machines.serve("alpha", CREATE="0")
+    assert not (machines.dir / "alpha/cluster.json").exists()
+
+
 @pytest.mark.parametrize("program", ["command"])
 def test_the_command_keeps_tokens_out_of_the_process_list(machines):
     machines.create("alpha")

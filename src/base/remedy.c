@@ -46,7 +46,8 @@ static const char *const remedies[] = {
     [ZMQNET_CAUSE_MESH] =
         "check the address of %s, and that `mesh` is the same in both peers files",
     [ZMQNET_CAUSE_STRANGER] = ZN_STRANGER_TEXT,
-    [ZMQNET_CAUSE_SECURITY] = "use the same peers file as %s",
+    [ZMQNET_CAUSE_SECURITY] =
+        "use the same peers file as %s. If its file has changed, restart that replica",
     [ZMQNET_CAUSE_ITS_KEY] = "if you have revoked the key of %s, install the new key on that "
                              "replica. Otherwise, use the same peers file as that replica",
     [ZMQNET_CAUSE_OUR_KEY] =

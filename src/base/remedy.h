@@ -8,9 +8,11 @@
 
 /* Why a stranger is refused, and the two cures. */
 #define ZN_STRANGER_TEXT                                                                           \
-    "without keys, a replica admits only the clients on its own machine and on the hosts of its "  \
+    "without keys, a replica admits only the clients on its own machine and at the addresses of "  \
+    "the hosts in its "                                                                            \
     "peers file. Give the mesh keys with `zmqnet keys init`, or admit every client with "          \
-    "\"security\": \"none\" in the replicas' peers file (or ZMQNET_SECURITY=none at the replicas)"
+    "\"security\": \"none\" in the replicas' peers file (or ZMQNET_SECURITY=none at the "          \
+    "replicas). Then restart the replicas"
 
 /* Advice about a replica that cannot be reached for this cause, or "" if there is none. The advice
  * must suit any program that runs a replica, and not only `zmqnet serve`. The result of the macro

@@ -50,16 +50,13 @@ static bool find_owner(const char *path, uid_t *owner, bool *is_shared)
 }
 
 /* The logs tell who runs the machine, because root may run one in any user's directory, such as a
- * bind mount. Before the first start, only root needs to be stopped from using such a directory:
- * another user can write to it only if its owner has allowed that. */
+ * bind mount. If this user cannot even look for the logs, the directory tells. */
 bool zn_machine_is_foreign(const char *dir, uid_t *owner)
 {
     bool is_shared;
-    if (!find_owner(zn_path_in(dir, ZN_MACHINE_LOGS).text, owner, &is_shared)) {
-        bool is_hidden = errno == EACCES;
-        if (!(is_hidden || zn_fs_user() == 0) || !find_owner(dir, owner, &is_shared))
-            return false;
-    }
+    if (!find_owner(zn_path_in(dir, ZN_MACHINE_LOGS).text, owner, &is_shared) &&
+        (errno != EACCES || !find_owner(dir, owner, &is_shared)))
+        return false;
     return *owner != 0 && *owner != zn_fs_user() && !is_shared;
 }
 
@@ -322,8 +319,9 @@ int zn_machine_check_without_token(const char *dir, const char *absence, struct 
     if (has_data(dir))
         return 0;
     return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
-                                 " has no data, and %s. To join a cluster, set ZMQNET_JOIN to a "
-                                 "token from `zmqnet cluster invite`. To start a new cluster, set "
+                                 " has no data, and %s. To join a cluster, put a token from "
+                                 "`zmqnet cluster invite` into ZMQNET_JOIN, or into the file in "
+                                 "ZMQNET_JOIN_FILE. To start a new cluster, set "
                                  "ZMQNET_CREATE=1",
                                  absence);
 }

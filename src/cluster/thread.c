@@ -184,7 +184,7 @@ static void serve(struct zn_cluster *cluster, const struct zn_cluster_request *r
     } else if (!cluster->is_reachable) {
         refuse(answer, ZMQNET_ESTATE,
                "this machine does not listen on the network, so no other machine or client can "
-               "reach it. Start it with the option `listen`, for example 0.0.0.0");
+               "reach it. Start it with the option `listen` or ZMQNET_LISTEN, for example 0.0.0.0");
     } else if (is_op(json, "meet")) {
         zn_sync_meet(cluster, json_object_get(json, "addresses"), answer);
     } else if (is_op(json, "rotate")) {

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/nearest.h"
 #include "base/parse.h"
@@ -186,14 +185,15 @@ static const char *const of_command[] = {
 
 /* What people append to the name of a variable, as in ZMQNET_DATA_DIR. */
 static const char *const suffixes[] = {
-    "FILE", "PATH", "DIR", "DIRECTORY", "ADDRESS", "ADDR", "URL", "TOKEN", "FROM", nullptr,
+    "FILE", "PATH", "DIR", "DIRECTORY", "ADDRESS", "ADDR", "TOKEN", "FROM", nullptr,
 };
 
-/* What people write in place of a variable. BACKUP and DIR are variables of other subcommands, so
- * they are mistakes only at a replica that lacks the variable that was meant. */
-static const struct {
+struct synonym {
     const char *written, *meant;
-} synonyms[] = {
+};
+
+/* What people write in place of a variable. */
+static const struct synonym synonyms[] = {
     {"TOKEN", "JOIN"},
     {"CLUSTER_TOKEN", "JOIN"},
     {"INVITE", "JOIN"},
@@ -203,14 +203,14 @@ static const struct {
     {"JOIN_TOKEN_FILE", "JOIN_FILE"},
     {"WRITE_TOKEN", "HTTP_WRITE_TOKEN"},
     {"DIRECTORY", "DATA"},
-    {"DIR", "DATA"},
-    {"BACKUP", "BACKUPS"},
-    {"BIND", "LISTEN"},
     {"NODE_NAME", "NAME"},
     {"REPLICA_NAME", "NAME"},
     {"SECRET_KEY", "KEY"},
+    {},
 };
-constexpr size_t SYNONYMS_N = sizeof synonyms / sizeof *synonyms;
+
+/* Variables of other subcommands, which are mistakes at a replica that lacks the one meant. */
+static const struct synonym misplaced[] = {{"DIR", "DATA"}, {"BACKUP", "BACKUPS"}, {}};
 
 constexpr size_t NAME_BYTES_MAX = 64; /* longer than any known name with a suffix */
 
@@ -243,15 +243,16 @@ static const char *find_meant(const char *name, bool is_command)
     for (const char *const *known = of_services; *known; known++)
         if (resembles(name, *known, ""))
             return *known;
-    for (size_t i = 0; i < SYNONYMS_N; i++)
-        if (resembles(name, synonyms[i].written, ""))
-            return synonyms[i].meant;
+    for (const struct synonym *synonym = synonyms; synonym->written; synonym++)
+        if (resembles(name, synonym->written, ""))
+            return synonym->meant;
     for (const char *const *known = of_services; *known; known++)
         for (const char *const *suffix = suffixes; *suffix; suffix++)
             if (resembles(name, *known, *suffix))
                 return *known;
+    /* Less is at stake here, so a short name such as SIZE has fewer near misses. */
     for (const char *const *known = of_command; is_command && *known; known++)
-        if (resembles(name, *known, ""))
+        if (begins_with(name, PREFIX) && zn_word_is_near_miss(name + strlen(PREFIX), *known))
             return *known;
     return nullptr;
 }
@@ -259,11 +260,11 @@ static const char *find_meant(const char *name, bool is_command)
 /* For a variable of the command, which a replica does not read. */
 static const char *find_meant_at_replica(const struct zn_environment *environment, const char *name)
 {
-    for (size_t i = 0; i < SYNONYMS_N; i++) {
+    for (const struct synonym *synonym = misplaced; synonym->written; synonym++) {
         char meant[NAME_BYTES_MAX];
-        snprintf(meant, sizeof meant, PREFIX "%s", synonyms[i].meant);
-        if (is_named(name, synonyms[i].written) && !find(environment, meant))
-            return synonyms[i].meant;
+        snprintf(meant, sizeof meant, PREFIX "%s", synonym->meant);
+        if (is_named(name, synonym->written) && !find(environment, meant))
+            return synonym->meant;
     }
     return nullptr;
 }
@@ -287,19 +288,24 @@ void zn_environment_check_names(struct zn_environment *environment,
         snprintf(name, sizeof name, "%.*s", (int)strcspn(*entry, "="), *entry);
         if (environment->error.code != 0 || !may_be_ours(name) || is_listed(name, of_services))
             continue;
-        const bool is_known = is_listed(name, of_command);
+        bool is_known = is_listed(name, of_command);
         const char *meant = nullptr;
         if (!is_known)
             meant = find_meant(name, reader.is_command);
         else if (reader.runs_replica)
             meant = find_meant_at_replica(environment, name);
+        /* A shell may export such a variable for one subcommand, and then run `serve`. */
+        if (is_known && meant && reader.is_command) {
+            is_known = false;
+            meant = nullptr;
+        }
         zn_make_printable(name);
         if (meant)
             zn_error_set(&environment->error, ZMQNET_ECONFIG,
                          "the variable \"%s\" would be ignored. Did you mean " PREFIX
                          "%s? Rename the variable, or unset it",
                          name, meant);
-        else if (is_known || strncasecmp(name, PREFIX, strlen(PREFIX)) != 0)
+        else if (is_known || !begins_with(name, PREFIX))
             continue;
         else if (unknown_bytes + strlen(", ") + strlen(name) >= sizeof unknown)
             omitted_n++;

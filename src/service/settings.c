@@ -132,18 +132,18 @@ static void choose_relay(struct zn_service_settings *settings)
     stpcpy(settings->peers, settings->dir);
 }
 
-/* Leaves `token->absence` set if a machine without data must not create a cluster. */
-static void read_join(struct zn_service_settings *settings, const char *given,
+/* Returns whether ZMQNET_CREATE forbids a new cluster. Clears the token's `absence` if that variable
+ * asks for one. */
+static bool read_join(struct zn_service_settings *settings, const char *given,
                       struct zn_environment *environment, struct zn_given_token *token)
 {
     zn_environment_token(environment, given, nullptr, token);
     stpcpy(settings->join, token->text);
     /* A machine whose join has failed must not fall back to a cluster of its own. */
     settings->create = !token->text[0];
-    if (token->text[0] || zn_environment_flag(environment, "ZMQNET_CREATE", !token->absence[0]))
+    if (zn_environment_flag(environment, "ZMQNET_CREATE", false))
         token->absence[0] = '\0';
-    else if (!token->absence[0])
-        stpcpy(token->absence, "ZMQNET_CREATE says no");
+    return settings->create && !zn_environment_flag(environment, "ZMQNET_CREATE", true);
 }
 
 int zn_service_find_settings(struct zn_service_settings *settings,
@@ -171,8 +171,8 @@ int zn_service_find_settings(struct zn_service_settings *settings,
         zn_environment_flag(&environment, "ZMQNET_SET_ASIDE", false) || options->set_aside;
     if (options->is_client)
         settings->warning.text[0] = '\0';
-    else
-        read_join(settings, options->join, &environment, &token);
+    const bool must_not_create =
+        !options->is_client && read_join(settings, options->join, &environment, &token);
     settings->names_only_dir = settings->dir[0] && !settings->peers[0] && !settings->key[0];
 
     *diag = environment.error;
@@ -203,6 +203,8 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     uid_t owner;
     if (settings->is_managed && zn_machine_is_foreign(settings->dir, &owner))
         choose_relay(settings);
+    if (settings->is_managed && must_not_create)
+        return zn_machine_check_without_token(settings->dir, "ZMQNET_CREATE says no", diag);
     if (settings->is_managed)
         return 0;
     if (!settings->peers[0])

@@ -227,7 +227,7 @@ test("an aborted backup ends", async () => {
 
 test("a replica refuses messages while no loop reads them", async () => {
     const refusal = { code: 1, message: /no message handler/ };
-    const replica = alpha();
+    const replica = alpha({ timeout: 60000 });
     try {
         await assert.rejects(replica.send("before"), refusal);
         const sent = replica.send("during");

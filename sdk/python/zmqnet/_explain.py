@@ -19,7 +19,7 @@ ADVICE = {
     ),
     cause_text(lib.CAUSE_STRANGER): (
         "Give the mesh keys with `zmqnet keys init`, or admit every client with "
-        '"security": "none" in the replicas\' peers file'
+        '"security": "none" in the replicas\' peers file. Then restart the replicas'
     ),
     cause_text(lib.CAUSE_LEGACY): (
         "Retrying will not help. Set `via` to a replica that runs zmqnet, or leave `via` out"

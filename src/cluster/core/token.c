@@ -82,7 +82,8 @@ static int decode(const uint8_t *bytes, size_t n, struct zn_token *token, struct
         compute_checksum(bytes, n - CHECKSUM_BYTES, checksum);
     if (!is_whole || memcmp(checksum, bytes + n - CHECKSUM_BYTES, CHECKSUM_BYTES) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL,
-                            "the token is mistyped or incomplete. Copy the whole token again");
+                            "the token is mistyped or incomplete. Copy the whole token again. "
+                            "For a file with the token, use ZMQNET_JOIN_FILE");
     if (bytes[0] != FORMAT || !read_contacts(bytes + HEAD_BYTES, bytes + n - CHECKSUM_BYTES, token))
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "the token was made by another release. Install the same release as "

@@ -459,15 +459,32 @@ static const char *find_near_miss(const char *const *known, const char *key)
 
 enum key_pass { NEAR_MISSES, OTHER_KEYS };
 
-/* `others_n` more objects of the same list have this unknown key. */
+/* Whether the objects that have `key` all have `meant` too. `objects` is a list, or one object. */
+static bool is_always_beside(const json_t *objects, const char *key, const char *meant)
+{
+    if (!json_is_array(objects))
+        return !json_object_get(objects, key) || json_object_get(objects, meant);
+    for (size_t i = 0; i < json_array_size(objects); i++) {
+        const json_t *object = json_array_get(objects, i);
+        if (json_object_get(object, key) && !json_object_get(object, meant))
+            return false;
+    }
+    return true;
+}
+
+/* `objects` has this unknown key at `path`, and in `others_n` more objects if it is a list. */
 static void report_key(struct zn_diagnostics *diags, enum key_pass pass, const char *path,
-                       const char *key, const char *const *known, size_t others_n)
+                       const json_t *objects, const char *key, const char *const *known,
+                       size_t others_n)
 {
     char suggestion[128];
     char others[64] = "";
     size_t n = strlen(key);
     size_t cited = n > CITE_BYTES_MAX ? zn_utf8_prefix(key, CITE_BYTES_MAX) : n;
     const char *meant = find_near_miss(known, key);
+    /* "ipaddr6" beside "ipaddr" is another program's key, but "Key" beside "key" is ambiguous. */
+    if (meant && strcasecmp(key, meant) != 0 && is_always_beside(objects, key, meant))
+        meant = nullptr;
     if (others_n > 0)
         snprintf(others, sizeof others, " here and in %zu more of the list's entries", others_n);
     if (pass == NEAR_MISSES && meant) {
@@ -490,7 +507,7 @@ static void check_object_keys(struct zn_diagnostics *diags, enum key_pass pass, 
     json_object_foreach((json_t *)object, key, value)
     {
         if (!is_known(known, key))
-            report_key(diags, pass, path, key, known, 0);
+            report_key(diags, pass, path, object, key, known, 0);
     }
 }
 
@@ -516,7 +533,8 @@ static void check_list_keys(const struct reader *root, enum key_pass pass, const
         json_object_foreach(json_array_get(list, i), key, value)
         {
             if (!is_known(known, key) && count_key(list, 0, i, key) == 0)
-                report_key(root->diags, pass, path, key, known, count_key(list, i + 1, n, key));
+                report_key(root->diags, pass, path, list, key, known,
+                           count_key(list, i + 1, n, key));
         }
     }
 }
@@ -575,7 +593,7 @@ static void read_security(const struct reader *r)
     r->peers->admits_all = none;
     if (moving)
         r->peers->security = ZMQNET_SECURITY_MOVING;
-    else if (!none && (text || has_keys))
+    else if (required || (!none && has_keys))
         r->peers->security = ZMQNET_SECURITY_REQUIRED;
     else
         r->peers->security = ZMQNET_SECURITY_NONE;

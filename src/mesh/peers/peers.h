@@ -9,6 +9,7 @@
  *   contact.c      one replica's name, address and keys, without a file
  *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
+ *   syntax.c       names the cause of an error in the JSON
  *   managed.c      what the peers file of a managed cluster adds
  *   zones.c        warnings about how shards are spread over zones
  *   placement.c    the shard of a key, the replicas of a shard, and the roles in a log

@@ -190,6 +190,11 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         zn_abort_problem(h->name, applied->reply, applied->reply_bytes, &problem);
     } else if (rc == ZMQNET_ETOOBIG) {
         zn_problem_too_large(&problem, x->body.n, false, ZMQNET_ENTRY_MAX);
+    } else if (h->raft == NULL) {
+        zn_problem_set(&problem, ZN_PROBLEM_CONFIG,
+                       "`zmqnet serve` needs --data, and a program in C must pass its log to "
+                       "zmqnet_http_open()",
+                       "%s keeps no replicated log for HTTP requests", h->name);
     } else if (rc != 0) {
         zn_append_problem(h->name, rc, &problem);
     } else if (applied->code != 0) {

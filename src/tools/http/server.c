@@ -94,22 +94,25 @@ static struct access access_of(const struct zn_http_exchange *x)
 static enum MHD_Result refuse_reading(struct zn_http_exchange *x, struct access access)
 {
     if (access.has_read_token || access.has_write_token)
-        return zn_http_respond_line(x, MHD_HTTP_UNAUTHORIZED,
-                                    "this request requires the replica's token. Add the header "
-                                    "Authorization: Bearer TOKEN");
+        return zn_http_respond_line(
+            x, MHD_HTTP_UNAUTHORIZED,
+            "this request requires a token, and /send requires the token for writing. "
+            "Add the header Authorization: Bearer TOKEN");
     return zn_http_respond_line(
         x, MHD_HTTP_UNAUTHORIZED,
         "a request requires a token if it comes from another host or through a proxy, or if the "
         "mesh has keys, but this replica has no token. Start the replica with the option "
-        "`http_token` to allow reading, or with `http_write_token` to allow /send too");
+        "`http_token` (ZMQNET_HTTP_TOKEN) to allow reading, or with `http_write_token` "
+        "(ZMQNET_HTTP_WRITE_TOKEN) to allow /send too");
 }
 
 static enum MHD_Result refuse_writing(struct zn_http_exchange *x, struct access access)
 {
     if (!access.has_write_token)
-        return zn_http_respond_line(x, MHD_HTTP_FORBIDDEN,
-                                    "this token only reads. Start the replica with the option "
-                                    "`http_write_token`, and use the token in that file");
+        return zn_http_respond_line(
+            x, MHD_HTTP_FORBIDDEN,
+            "this token only reads. Start the replica with the option "
+            "`http_write_token` (ZMQNET_HTTP_WRITE_TOKEN), and use the token in that file");
     /* Only a 401 makes a browser ask for another password. */
     return zn_http_respond_line(
         x, access.is_by_password ? MHD_HTTP_UNAUTHORIZED : MHD_HTTP_FORBIDDEN,
@@ -304,13 +307,19 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **s
 
 /* ---- opening ---- */
 
-static int read_token(const char *path, char token[ZN_HTTP_TOKEN_MAX + 1], struct zmqnet_diag *diag)
+static int read_token(const char *path, const char *purpose, char token[ZN_HTTP_TOKEN_MAX + 1],
+                      struct zmqnet_diag *diag)
 {
     struct stat file;
     char fault[ZN_FILE_FAULT_MAX];
     char text[4096];
     size_t text_bytes, n;
     int error = zn_file_read(path, 0, text, sizeof text - 1, &text_bytes, &file);
+    if (error == ENOENT) /* the path may be the token itself, so it is not cited */
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the file of the token%s does not exist. The option takes the path of "
+                            "a file, and not the token itself",
+                            purpose);
     if (error != 0 && error != EFBIG) /* the token is at the beginning */
         return zn_error_set(diag, ZMQNET_EINVAL, "%s: %s", path, strerror(error));
     if (zn_file_fault(&file, path, ZN_FILE_SECRET, fault) != NULL)
@@ -459,7 +468,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
                                                .on_event = on_event,
                                                .on_close = on_close,
                                                .arg = h};
-    int rc = token_file != NULL ? read_token(token_file, h->tokens.read, diag) : 0;
+    int rc = token_file != NULL ? read_token(token_file, "", h->tokens.read, diag) : 0;
     if (rc == 0)
         rc = listen_at(h, address, diag);
     if (rc == 0 && zmqnet_observe(node, &callbacks) != 0) {
@@ -487,7 +496,7 @@ int zmqnet_http_admit_writers(zmqnet_http *h, const char *token_file, struct zmq
     *diag = (struct zmqnet_diag){0};
     if (token_file == nullptr)
         return 0;
-    int rc = read_token(token_file, token, diag);
+    int rc = read_token(token_file, " for writing", token, diag);
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&h->lock);

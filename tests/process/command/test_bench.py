@@ -355,7 +355,7 @@ def test_a_signal_during_the_warm_up_records_nothing():
     [
         (["-c", "0"], ["-c/--clients", "1 to 1000"]),
         (["-s", "17M"], ["-s/--size", "17M", "16777216"]),
-        (["-s", "1k"], ["-s/--size", "64K"]),
+        (["-s", "1x"], ["-s/--size", "64K"]),
         (["--rate", "0"], ["--rate", "from 1"]),
         (["-d", "0"], ["-d/--duration", "above 0"]),
         (["-d"], ["-d/--duration", "needs a value"]),

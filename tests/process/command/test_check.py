@@ -180,6 +180,19 @@ def test_unknown_variable_is_warned_of():
     assert "secret" not in done.out and "\x1b" not in done.out
 
 
+def test_a_similar_key_beside_the_known_key_is_only_a_warning(tmp_path):
+    def check(*replicas):
+        path = tmp_path / "peers.json"
+        path.write_text(json.dumps({"replicas": replicas}))
+        return zmqnet("check", "-p", path)
+
+    alpha = {"name": "alpha", "ipaddr": "127.0.0.1", "ipaddr6": "::1", "port": 3264}
+    done = check(alpha)
+    assert done.code == 0 and "ipaddr6: unknown key, ignored" in done.out, done
+    assert check(alpha | {"Port": 3265}).code == 2
+    assert check(alpha, {"name": "bravo", "address": "localhost:3265", "ipaddr6": "::1"}).code == 2
+
+
 def test_a_near_miss_of_a_variable_is_an_error():
     done = zmqnet("check", "-p", ROOT / "peers.json", extra_env={"ZMQNET_REPLCE": "secret"})
     assert done.code == 2 and "Did you mean ZMQNET_REPLACE?" in done.err, done

@@ -501,7 +501,7 @@ def test_a_bad_token_file_is_refused(token):
             )
             assert done.code == code and f"{path}{why}" in done.err, done
 
-        refused(token.with_name("missing"), 2, ": No such file")
+        refused(token.with_name("missing"), 2, "the file of the token does not exist")
         token.chmod(0o644)
         refused(token, 7, ": other users can read this secret. Restrict its permissions: chmod 600")
         token.chmod(0o600)

@@ -152,10 +152,22 @@ TEST(only_the_variables_of_a_reader_have_near_misses)
                                &warning);
     assert_refused(environment, "ZMQNET_TIMEOUT?");
 
-    environment = ENVIRONMENT("ZMQNET_BACKUP=a", "ZMQNET_BACKUPS=b", "ZMQNET=c", "DOTNET_DATA=d");
+    environment = ENVIRONMENT("ZMQNET_BACKUP=a", "ZMQNET_BACKUPS=b", "ZMQNET=c", "DOTNET_DATA=d",
+                              "zmqnet_DIR=/opt/lib/cmake");
     zn_environment_check_names(environment, service, &warning);
     assert_int_equal(environment->error.code, 0);
     assert_string_equal(warning.text, "");
+}
+
+TEST(the_command_only_warns_of_names_that_may_have_another_purpose)
+{
+    struct zmqnet_diag warning;
+    struct zn_environment *environment =
+        ENVIRONMENT("ZMQNET_DIR=keys", "ZMQNET_BIN=a", "ZMQNET_SITE=b", "ZMQNET_HTTP_URL=c");
+    const struct zn_environment_reader serve = {.is_command = true, .runs_replica = true};
+    zn_environment_check_names(environment, serve, &warning);
+    assert_int_equal(environment->error.code, 0);
+    assert_non_null(strstr(warning.text, "ZMQNET_DIR, ZMQNET_BIN, ZMQNET_SITE, ZMQNET_HTTP_URL"));
 }
 
 TEST(the_variables_of_kubernetes_get_one_warning)

@@ -8,7 +8,9 @@
 #include "cluster_driver.h"
 
 #define ALPHABET "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-#define MISTYPED "the token is mistyped or incomplete. Copy the whole token again"
+#define MISTYPED                                                                                   \
+    "the token is mistyped or incomplete. Copy the whole token again. For a file with the token, " \
+    "use ZMQNET_JOIN_FILE"
 #define OF_ANOTHER_RELEASE                                                                         \
     "the token was made by another release. Install the same release as on the other machines"
 
