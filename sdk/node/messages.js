@@ -47,7 +47,7 @@ export class Message {
 const sizeOf = (message) => OVERHEAD_BYTES + message.body.length;
 
 /* The program's loops over the replica are its message handler. Without one, messages are refused,
- * as in the C library. They first wait briefly, because the program may be about to begin a loop. */
+ * as in the C library. They first wait briefly, because a loop may be about to begin. */
 export class Inbox {
     #unread = [];
     #unreadBytes = 0;

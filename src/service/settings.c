@@ -132,8 +132,8 @@ static void choose_relay(struct zn_service_settings *settings)
     stpcpy(settings->peers, settings->dir);
 }
 
-/* Returns whether ZMQNET_CREATE forbids a new cluster. Clears the token's `absence` if that variable
- * asks for one. */
+/* Returns whether ZMQNET_CREATE forbids a new cluster. Clears the token's `absence` if that
+ * variable asks for one. */
 static bool read_join(struct zn_service_settings *settings, const char *given,
                       struct zn_environment *environment, struct zn_given_token *token)
 {

@@ -120,9 +120,7 @@ static const struct row rows[] = {
       "\"moving\" until every replica has a key"}},
     {"{\"security\": \"on\", \"mesh\": \"two words\", \"replicas\": [" ALPHA "]}",
      {"mesh: \"two words\" is not a name. Use 1 to 64 characters from A-Z a-z 0-9 . _ -",
-      "security: \"on\" is not a valid value. Use \"required\", \"moving\" or \"none\"",
-      "security: no key for 1 of 1 replicas. Run `zmqnet keys init`, or set \"security\": "
-      "\"moving\" until every replica has a key"}},
+      "security: \"on\" is not a valid value. Use \"required\", \"moving\" or \"none\""}},
     {R(KEYED("a", "1", "\"abc\"")),
      {"replicas[0].key: \"abc\" is not a public key, or a list of two keys during a rotation. To "
       "create a key, run `zmqnet keys new NAME`"}},
