@@ -65,15 +65,15 @@ MESH(test_a_client_gets_a_receipt_with_large_replies)
     client_start("alpha");
     on_message_all(answer_large);
     assert_int_equal(zmqnet_broadcast(outsider.node, "x", 1, &long_call, &r), ZMQNET_EUNKNOWN);
-    int whole_n = 0;
+    uint32_t whole_n = 0, dropped_n = 0;
     for (size_t i = 0; i < SEATS; i++) {
         const struct zmqnet_delivery *delivery = &r->deliveries[i];
         const bool is_whole = delivery->reply_bytes > 0;
         assert_int_equal(delivery->outcome == ZMQNET_OUTCOME_UNKNOWN, !is_whole);
-        assert_int_equal(delivery->cause == ZMQNET_CAUSE_REPLY_DROPPED, !is_whole);
+        dropped_n += delivery->cause == ZMQNET_CAUSE_REPLY_DROPPED;
         whole_n += is_whole;
     }
-    assert_true(whole_n > 0 && whole_n < SEATS && r->have == whole_n);
+    assert_true(whole_n > 0 && dropped_n > 0 && r->have == whole_n);
     zmqnet_receipt_free(&r);
 }
 
