@@ -20,6 +20,9 @@
 #define ZN_BACKUP_RETRY_US (10 * ZN_SECOND)
 #define ZN_BACKUP_RETRY_US_MAX (600 * ZN_SECOND)
 
+/* Between two backups, a replica checks this often that their disk is still mounted. */
+#define ZN_BACKUP_MOUNT_CHECK_US (10 * ZN_SECOND)
+
 /* A backup is overdue after this many failures in a row. */
 #define ZN_BACKUP_FAILURES_MAX 4
 /* A backup is also overdue when it is late by one interval, within these bounds. */

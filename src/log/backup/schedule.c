@@ -23,13 +23,16 @@
 /* Two directories count as being on one disk if their free space differs by no more than this. */
 #define SAME_DISK_BYTES (16u << 20)
 
-/* One attempt to take a backup. The loop does not touch it while its thread runs. */
+/* One attempt to take a backup. While its thread runs, the loop reads only `is_check`. */
 struct attempt {
+    bool is_check; /* no backup is due, so the attempt only checks that the disk is mounted */
     uint64_t applied_index;
-    /* No backup has been taken since the start, so only the wall clock knows whether one is due. */
+    /* No backup has been taken since the start, or since a check has failed. So only the directory
+     * and the wall clock know whether one is due. */
     bool is_first;
 
     struct zmqnet_diag diag; /* why the attempt has failed; code 0: it has not */
+    bool has_own_disk;       /* the directory is on a disk that could be unmounted */
     bool lacks_disk;         /* it has failed because the disk is not mounted */
     uint64_t index;          /* the last entry of the newest backup, or 0 if that is unknown */
     uint64_t age_s;          /* the age of that backup */
@@ -50,8 +53,9 @@ struct zn_backup_schedule {
 
     /* Used only by the loop. */
     bool has_attempt; /* an attempt has begun, and the loop has not yet seen its end */
-    uint64_t due_us;  /* when the next backup is due; 0 until this replica keeps the state */
+    uint64_t due_us;  /* when the next backup is due; 0 if that is unknown */
     uint64_t retry_us;
+    uint64_t check_us; /* when the mount is checked next; UINT64_MAX if there is none to check */
     unsigned failures_n;
     char error[ZN_NAME_LIST_MAX + 1];
 
@@ -273,9 +277,10 @@ static int find_disk(struct zn_backup_schedule *schedule, struct zn_mount *found
         attempt->lacks_disk = true;
         rc = zn_error_set_for_path(&attempt->diag, ZMQNET_ESYSTEM, record.point,
                                    ": the disk of the backups is not mounted. Mount it there, or "
-                                   "mount another disk. To do without that disk, choose another "
-                                   "directory for the backups");
+                                   "mount another disk. To do without that disk, choose a "
+                                   "directory on another disk");
     } else {
+        attempt->has_own_disk = found->point[0] && found->device != record.home_device;
         /* A failing data disk is no reason to take no backup. The next attempt tries again. */
         (void)zn_mount_record_update(&record, found);
     }
@@ -313,8 +318,11 @@ static void *run_attempt(void *arg)
 {
     struct zn_backup_schedule *schedule = arg;
     struct attempt *attempt = &schedule->attempt;
-    if (open_directory_on_its_disk(schedule) == 0 &&
-        (!attempt->is_first || !has_recent_backup(attempt, &schedule->rotation)))
+    struct zn_mount mount;
+    if (attempt->is_check)
+        find_disk(schedule, &mount);
+    else if (open_directory_on_its_disk(schedule) == 0 &&
+             (!attempt->is_first || !has_recent_backup(attempt, &schedule->rotation)))
         rotate(schedule);
     zn_fs_close(&schedule->rotation.directory_fd);
 
@@ -369,11 +377,21 @@ static void note_failure(struct zn_backup_schedule *schedule, uint64_t now_us)
                                           schedule->rotation.interval_s * ZN_SECOND);
 }
 
+/* After a failed check, the schedule continues as after a start. So the attempts that follow report
+ * the problem, and take a backup at once if the disk returns without a recent one. */
+static void forget_due_time(struct zn_backup_schedule *schedule) { schedule->due_us = 0; }
+
 /* If only the pruning has failed, the next backup is not due before its time. Otherwise the retries
  * would fill the disk with backups that cannot be removed. */
 static void end_attempt(struct zn_backup_schedule *schedule, uint64_t now_us)
 {
     struct attempt *attempt = &schedule->attempt;
+    schedule->check_us = attempt->has_own_disk ? now_us + ZN_BACKUP_MOUNT_CHECK_US : UINT64_MAX;
+    if (attempt->is_check) {
+        if (attempt->diag.code != 0)
+            forget_due_time(schedule);
+        return;
+    }
     if (attempt->index != 0)
         schedule->index = attempt->index;
     if (attempt->name[0])
@@ -403,8 +421,11 @@ static void begin_attempt(struct zn_backup_schedule *schedule, const struct zn_b
     struct attempt *attempt = &schedule->attempt;
     pthread_t thread;
     assert(!schedule->has_attempt);
-    *attempt =
-        (struct attempt){.applied_index = facts->applied_index, .is_first = attempt->is_first};
+    *attempt = (struct attempt){
+        .is_check = facts->now_us < schedule->due_us,
+        .applied_index = facts->applied_index,
+        .is_first = attempt->is_first,
+    };
     schedule->rotation.log_id = facts->log_id;
     zn_mutex_lock(&schedule->lock);
     schedule->progress_us = facts->now_us;
@@ -430,9 +451,11 @@ static bool watch_attempt(struct zn_backup_schedule *schedule, uint64_t now_us)
     if (is_stuck) {
         struct zmqnet_diag diag;
         zn_error_set_for_path(&diag, ZMQNET_ESYSTEM, schedule->dir,
-                              ": the backup is stuck, because the directory does not respond. "
+                              ": the backups are stuck, because the directory does not respond. "
                               "Check its disk or its file server");
         report_error(schedule, diag.text);
+        if (schedule->attempt.is_check)
+            forget_due_time(schedule);
     }
     return is_stuck;
 }
@@ -457,8 +480,8 @@ void zn_backup_schedule_tick(struct zn_backup_schedule *schedule,
                ZN_BACKUP_LATE_US_MIN);
     bool is_late = schedule->due_us != 0 && now_us > schedule->due_us + late_us;
     schedule->is_overdue = is_stuck || is_late || schedule->failures_n >= ZN_BACKUP_FAILURES_MAX;
-    if (!schedule->has_attempt && facts->is_ready &&
-        now_us >= larger(schedule->due_us, schedule->retry_us))
+    uint64_t next_us = now_us < schedule->due_us ? schedule->check_us : schedule->retry_us;
+    if (!schedule->has_attempt && facts->is_ready && now_us >= next_us)
         begin_attempt(schedule, facts);
 }
 
@@ -522,11 +545,12 @@ static bool has_stray_setting(const char *dir)
 
 static int refuse_setting(const char *setting, struct zmqnet_diag *diag)
 {
-    return zn_error_set(diag, ZMQNET_EINVAL,
-                        "\"%.80s\" is not a valid setting of scheduled backups. Write a directory, "
-                        "an interval with a unit (d, h, m or s), and a number above 0, with commas "
-                        "between them, as in /var/backups/shop,every=6h,keep=28",
-                        setting);
+    return zn_error_set(
+        diag, ZMQNET_EINVAL,
+        "\"%.80s\" is not a valid setting of scheduled backups. Write a directory, "
+        "a duration in whole seconds with its unit, and a number above 0, with commas "
+        "between them, as in /var/backups/shop,every=6h,keep=28",
+        setting);
 }
 
 /* Everything after a comma must be a setting. Otherwise "backups,6h" would name a directory. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The scheduled backups of one log at one replica (the option `backups` of zmqnet_raft.h). The loop
- * decides when a backup is due, and starts a thread that takes it.
+ * decides when a backup is due, and starts a thread that takes it. Between two backups on a disk of
+ * their own, the loop starts such a thread regularly to check that the disk is still mounted.
  *
  * Each file of this layer calls only files further down:
  *

@@ -127,6 +127,20 @@ def test_a_disk_that_is_mounted_late_is_missed_in_spite_of_backups_under_it():
         machine.misses_disk("usb")
 
 
+@pytest.mark.needs("mounts")
+def test_a_disk_is_missed_between_two_backups_and_its_replacement_gets_one():
+    with Machine() as machine:
+        machine.mount("usb")
+        machine.serve("usb", every="1d")
+        wait_until(lambda: machine.procs["alpha"].err.matching("backup.written"), 30, "a backup")
+        machine.unmount()
+        machine.misses_disk("usb")
+        assert os.listdir(machine.dir / "usb") == []
+        machine.mount("usb")
+        wait_until(lambda: list(machine.dir.glob("usb/*.backup")), 30, "a backup on the new disk")
+        wait_until(lambda: machine.at("alpha", "status").code == 0, 30, "the end of the problem")
+
+
 @preloads
 @pytest.mark.parametrize("call", "mkdir open stat list create write sync rename remove".split())
 def test_a_share_that_hangs_stops_no_recovery(call):
