@@ -42,6 +42,10 @@
 
 constexpr size_t BATCH_BYTES = 64 << 10; /* a batch takes jobs until they hold this much */
 
+/* The output counts as blocked when this many consecutive looks have found no progress. */
+constexpr uint64_t BLOCKED_LOOKS = 3;
+constexpr uint64_t LOOK_US = 2 * ZN_SECOND;
+
 /* ---- the queue; the caller holds the lock ---- */
 
 /* The job of zn_spool_put(). */
@@ -203,6 +207,7 @@ static void report_error(struct zn_spool *s, int error)
 static void note_progress(struct zn_spool *s)
 {
     s->stalls = 0;
+    s->blocked_looks = 0;
     while (s->first != s->waiting && s->first->end <= s->batch.done && s->batch.unconfirmed == 0)
         end_job(s, &s->first, true);
     if (!has_unwritten_batch(s))
@@ -397,6 +402,29 @@ void zn_spool_cancel(struct zn_spool *s)
     pthread_mutex_lock(&s->lock);
     cancel_jobs(s);
     pthread_mutex_unlock(&s->lock);
+}
+
+uint64_t zn_spool_watch(struct zn_spool *s)
+{
+    if (s->confirm_fd >= 0) /* the relay warns, once for all of its children */
+        return UINT64_MAX;
+    uint64_t now_us = zn_clock_us();
+    if (now_us < s->watch_us)
+        return s->watch_us;
+    s->watch_us = now_us + LOOK_US;
+    pthread_mutex_lock(&s->lock);
+    const struct zn_spool_job *job = s->first;
+    while (job && job->format == format_lines)
+        job = job->next;
+    s->blocked_looks = job ? s->blocked_looks + 1 : 0;
+    bool must_warn = s->blocked_looks == BLOCKED_LOOKS;
+    pthread_mutex_unlock(&s->lock);
+    if (must_warn)
+        zn_spool_warn(s->warnings,
+                      "standard output is blocked, so acks and entries are delayed until their "
+                      "lines are written. Check the program or the disk that receives the output, "
+                      "or restart with --quiet to print no such lines");
+    return s->watch_us;
 }
 
 static bool is_busy(const struct zn_spool *s)

@@ -49,6 +49,7 @@ struct zn_spool {
 
     pthread_t thread;
     uint64_t error_warned_us; /* when the thread last reported a failed write */
+    uint64_t watch_us;        /* when zn_spool_watch() looks next */
     pthread_mutex_t lock;     /* guards the fields below */
     pthread_cond_t changed;   /* signalled when jobs were added or have ended */
 
@@ -67,6 +68,8 @@ struct zn_spool {
     /* The errno of the last write if that write failed and is being retried, or 0. */
     int write_error;
     int stalls; /* the timed waits that have ended since the last progress */
+    /* How often zn_spool_watch() has found waiting jobs since the last progress. */
+    uint64_t blocked_looks;
     bool has_thread;
     bool is_impatient;
     bool closing;
@@ -94,6 +97,11 @@ void zn_spool_warn(struct zn_spool *s, const char *format, ...)
 void zn_spool_set_impatient(struct zn_spool *s, bool is_impatient);
 /* Ends all jobs as failed. The lines of zn_spool_put() stay queued. */
 void zn_spool_cancel(struct zn_spool *s);
+
+/* Warns once if jobs have waited for some seconds while the output has taken nothing. The spool's
+ * thread cannot do that, because it may be blocked in write(). Returns the time of the next call.
+ * Only one thread may call this function. */
+[[nodiscard]] uint64_t zn_spool_watch(struct zn_spool *s);
 
 /* Writes the remaining lines, and frees the spool. Stops waiting when the reader has read nothing
  * for a second. SIGINT and SIGTERM are unblocked during the wait. s->error remains valid, and is

@@ -95,14 +95,17 @@ def test_a_full_output_file_refuses_messages_and_blocks_nothing():
 
 
 @verbs
-def test_a_stuck_reader_does_not_delay_the_end(verb):
+def test_a_stuck_reader_is_reported_once_and_does_not_delay_the_end(verb):
     with Mesh(1, run=0) as mesh, machine.StalledReader(mesh.dir) as out:
         proc = mesh.spawn(*out.redirect(1), env.ZMQNET, *verb)
         out.wait_for("peers\n")
         with out.failing(proc):
             assert is_not_acked(mesh, "one")
+            warning = "output is blocked, so acks and entries are delayed"
+            wait_until(lambda: proc.err.matching(warning), 30, "a warning")
             proc.signal(signal.SIGTERM)
             assert proc.wait(20) == 0
+            assert len(proc.err.matching(warning)) == 1
 
 
 def test_a_stuck_reader_loses_no_entry_and_stops_no_other_replica():

@@ -516,7 +516,9 @@ static bool wait_for_stop(struct server *s, int signal_fd, uint64_t end_us)
             {s->out.hangup_fd, 0, 0},
         };
         awaits_membership = awaits_membership && await_membership(s, &member_since_us);
-        int timeout_ms = awaits_membership ? MEMBERSHIP_POLL_MS : zn_clock_left_ms(end_us);
+        uint64_t watch_us = zn_spool_watch(&s->out);
+        uint64_t next_us = watch_us < end_us ? watch_us : end_us;
+        int timeout_ms = awaits_membership ? MEMBERSHIP_POLL_MS : zn_clock_left_ms(next_us);
         if (poll(fds, sizeof fds / sizeof fds[0], timeout_ms) < 0)
             continue;
         if (fds[2].revents != 0)

@@ -381,7 +381,8 @@ static bool run_once(struct up *u)
         {u->stop_us == 0 ? u->out.hangup_fd : -1, 0, 0},
     };
     struct pollfd *streams = fds + 3;
-    uint64_t next_us = u->kill_us;
+    uint64_t watch_us = zn_spool_watch(&u->out);
+    uint64_t next_us = watch_us < u->kill_us ? watch_us : u->kill_us;
     bool has_children = false;
     for (size_t i = 0; i < u->n; i++) {
         struct child *c = &u->children[i];
