@@ -58,6 +58,7 @@ def test_help_begins_with_three_examples():
 def test_each_verb_has_a_help_page(verb):
     done = zmqnet("help", verb)
     assert done.code == 0 and done.err == "" and verb in done.out, done
+    assert "\\n" not in done.out, "a line break was escaped"
     for flag in ("--help", "-h"):
         assert verb == "help" or zmqnet(verb, flag).out == done.out
 

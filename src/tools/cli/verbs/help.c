@@ -25,7 +25,8 @@ static void put_options(struct zn_text *out, enum zn_verb verb, bool common)
         snprintf(spelled + 4, sizeof spelled - 4, "--%s%s%s", row->name,
                  row->values != NULL ? " " : "", row->values != NULL ? row->values : "");
         bool fits = strlen(spelled) <= OPTION_COLUMNS;
-        zn_text_printf(out, "  %-*s%s", OPTION_COLUMNS, spelled, fits ? " " : "\n");
+        zn_text_printf(out, "  %-*s", OPTION_COLUMNS, spelled);
+        zn_text_add(out, fits ? " " : "\n");
         zn_text_printf(out, "%*s%s", fits ? 0 : OPTION_COLUMNS + 3, "", row->help);
         if (row->initial != NULL)
             zn_text_printf(out, " (default: %s)", row->initial);
