@@ -191,7 +191,10 @@ def test_a_failed_export_changes_no_file(here):
         assert text in here.export("old.db", backup=backup, code=code).err
         assert here.sql("SELECT 1", backup=backup, code=code).out == ""
     for args, code, text in [
-        (["python.backup"], 2, "it is a backup, and not a SQLite database"),
+        (["node.backup"], 2, "it is a backup, and not a SQLite database"),
+        (["python.backup"], 2, "it is the backup that is to be exported"),
+        (["--force", "./python.backup"], 2, "it is the backup that is to be exported"),
+        (["--force", "--jsonl", "python.backup"], 2, "it is the backup that is to be exported"),
         (["--jsonl", "truncated"], 2, "it is a backup, and not an export in JSON Lines"),
         (["damaged"], 2, "it is not a SQLite database"),
         (["open.db"], 1, "its journal open.db-wal exists"),

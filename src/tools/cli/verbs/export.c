@@ -102,9 +102,22 @@ static void check_journal(const struct zn_options *o, const char *suffix)
                         "%s was not replaced, because its journal %s exists", job.path, name);
 }
 
+static void check_source(const struct zn_options *o)
+{
+    struct stat source, file;
+    int rc = job.to.is_inherited ? zn_fs_fstat(job.to.fd, &file)
+                                 : zn_fs_lstat(job.to.directory_fd, job.to.name, &file);
+    if (rc == 0 && o->backup && stat(o->backup, &source) == 0 && source.st_dev == file.st_dev &&
+        source.st_ino == file.st_ino)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "export to another file",
+                        "%s was not replaced, because it is the backup that is to be exported",
+                        o->backup);
+}
+
 /* Exits if the export must not replace the file. */
 static void check_existing(const struct zn_options *o, bool is_jsonl)
 {
+    check_source(o);
     if (!o->force && !job.to.is_inherited)
         check_kind(o, is_jsonl);
     if (!is_jsonl) {
