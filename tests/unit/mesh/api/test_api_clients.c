@@ -64,7 +64,7 @@ MESH(test_a_client_gets_a_receipt_with_large_replies)
     const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
     client_start("alpha");
     on_message_all(answer_large);
-    assert_int_equal(zmqnet_broadcast(outsider.node, "x", 1, &long_call, &r), ZMQNET_EUNKNOWN);
+    assert_int_equal(zmqnet_broadcast(outsider.node, "x", 1, &long_call, &r), ZMQNET_ENOQUORUM);
     uint32_t whole_n = 0, dropped_n = 0;
     for (size_t i = 0; i < SEATS; i++) {
         const struct zmqnet_delivery *delivery = &r->deliveries[i];
