@@ -71,6 +71,17 @@ void sim_history_state(const struct sim_host_log *at, const struct sim_state *st
     history->rewinding = false;
 }
 
+void sim_history_loaded(const struct sim_host_log *at, uint64_t index,
+                        const struct sim_state *state)
+{
+    /* The restored log would give its new entries numbers that the state seems to have already. */
+    if (histories[at->number].rewinding && state->index > index)
+        SIM_FAIL(DURABILITY, at->host,
+                 "log %u: a backup of entry %" PRIu64 " has the state after entry %" PRIu64,
+                 at->number, index, state->index);
+    sim_history_state(at, state);
+}
+
 void sim_history_applied(const struct sim_host_log *at, struct sim_append *append)
 {
     struct history *history = &histories[at->number];

@@ -54,6 +54,10 @@ void sim_history_read(const struct sim_host_log *at, uint64_t floor,
  * is the value of sim_history_floor() when the backup began. */
 void sim_history_backup(const struct sim_host_log *at, uint64_t floor, uint64_t index);
 
+/* Checks the state that a replica has loaded from a snapshot which ends at the entry `index`. */
+void sim_history_loaded(const struct sim_host_log *at, uint64_t index,
+                        const struct sim_state *state);
+
 /* Tells the checker that a restore may shorten the list of appends. Call this when all programs
  * have stopped and a backup is about to be restored. The backup must contain at least the first
  * `floor` appends. The next state that the checker sees determines where the list continues. */

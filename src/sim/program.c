@@ -365,7 +365,7 @@ void sim_program_end_load(struct sim_host_log *log, const struct zmqnet_snapshot
     sim_note(SIM_STORY, log->host->name, "log %u: loads the state after entry %" PRIu64,
              log->number, state.index);
     state.version = 0; /* it may have come in effect after the last append */
-    sim_history_state(log, &state);
+    sim_history_loaded(log, snapshot->index, &state);
     bool is_banned = state.spoiled_index != 0 && state.spoiled_index == sim_world.banned_index;
     if (log->number == 0 && is_banned && log->host->number != sim_world.recipe.target)
         SIM_FAIL(DIVERGENCE, log->host, "loads the state of a replica that has diverged");

@@ -57,7 +57,7 @@ struct zn_state_machine {
      * program. */
     uint64_t checksum;
     /* The last entry that a state on disk contained when it was opened or loaded. */
-    uint64_t on_disk_index;
+    _Atomic uint64_t on_disk_index;
     /* The program version of the saved state, from the label of the last snapshot that was
      * opened. */
     struct zn_version_at saved;

@@ -114,6 +114,15 @@ static int send_first_chunk(struct zn_group *group, uint64_t token, struct zn_pi
 {
     zn_pins_release(&group->snapshots.pins, holder); /* it may be starting over */
     uint64_t index = zn_logstore_snapshot_index(group->store);
+    /* After a crash, a state on disk may be ahead of its snapshot. A log that is restored from such
+     * a snapshot would skip its new entries up to the state's index. That index is known only once
+     * the snapshot has been loaded. */
+    if (group->options.sync && least_index != ZN_LEADERLESS_BACKUP_INDEX) {
+        if (zn_group_applied_index(group) < index && group->apply_driver.stopped_index == 0)
+            return not_yet(group, token);
+        if (least_index < group->applier.machine.on_disk_index)
+            least_index = group->applier.machine.on_disk_index;
+    }
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->actor.now_us);
     if (full_index >= least_index &&
