@@ -65,6 +65,8 @@ static void enqueue(struct zn_spool *s, struct zn_spool_job *job)
 {
     job->state = ZN_SPOOL_QUEUED;
     job->next = nullptr;
+    if (!s->first)
+        s->progress_us = zn_clock_us();
     *s->end = job;
     s->end = &job->next;
     if (!s->waiting)
@@ -207,6 +209,7 @@ static void report_error(struct zn_spool *s, int error)
 static void note_progress(struct zn_spool *s)
 {
     s->stalls = 0;
+    s->progress_us = zn_clock_us();
     s->blocked_looks = 0;
     while (s->first != s->waiting && s->first->end <= s->batch.done && s->batch.unconfirmed == 0)
         end_job(s, &s->first, true);
@@ -360,6 +363,14 @@ bool zn_spool_submit(struct zn_spool *s, struct zn_spool_job *job, size_t bytes_
         enqueue(s, job);
     pthread_mutex_unlock(&s->lock);
     return fits;
+}
+
+bool zn_spool_is_stuck(struct zn_spool *s)
+{
+    pthread_mutex_lock(&s->lock);
+    bool is_stuck = s->first && zn_clock_us() - s->progress_us > STALLS_MAX * STALL_US;
+    pthread_mutex_unlock(&s->lock);
+    return is_stuck;
 }
 
 /* Waits for a moment. Returns false if the reader is stuck. The caller holds the lock. */

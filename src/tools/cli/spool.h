@@ -67,7 +67,8 @@ struct zn_spool {
 
     /* The errno of the last write if that write failed and is being retried, or 0. */
     int write_error;
-    int stalls; /* the timed waits that have ended since the last progress */
+    uint64_t progress_us; /* when the output last took bytes, or the first job was queued */
+    int stalls;           /* the timed waits that have ended since the last progress */
     /* How often zn_spool_watch() has found waiting jobs since the last progress. */
     uint64_t blocked_looks;
     bool has_thread;
@@ -90,6 +91,8 @@ void zn_spool_warn(struct zn_spool *s, const char *format, ...)
 /* Queues a job without waiting. Returns false, and does not call `done`, if the output has failed
  * for good, or if the queued jobs already hold `bytes_max`. */
 [[nodiscard]] bool zn_spool_submit(struct zn_spool *s, struct zn_spool_job *job, size_t bytes_max);
+/* Returns whether jobs are waiting, and the output has taken nothing for a second. */
+[[nodiscard]] bool zn_spool_is_stuck(struct zn_spool *s);
 /* Queues a job that has no `done`, waits for it, and returns whether it was written. */
 [[nodiscard]] bool zn_spool_write(struct zn_spool *s, struct zn_spool_job *job);
 /* While the spool is impatient, zn_spool_write() cancels all jobs once the reader has read nothing

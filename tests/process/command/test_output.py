@@ -108,6 +108,21 @@ def test_a_stuck_reader_is_reported_once_and_does_not_delay_the_end(verb):
             assert len(proc.err.matching(warning)) == 1
 
 
+def test_a_stuck_coordinator_refuses_at_once_and_the_others_serve():
+    with Mesh(run=0) as mesh, machine.StalledReader(mesh.dir) as out:
+        proc = mesh.spawn(*out.redirect(1), env.ZMQNET, "serve", "-n", "alpha")
+        for name in ("bravo", "charlie"):
+            mesh.start(name)
+        succeeds(mesh, "wait", "-t", "30s")
+        out.wait_for("peers\n")
+        with out.failing(proc):
+            assert is_not_acked(mesh, "one")
+            wait_until(lambda: proc.err.matching("output is blocked"), 30, "a warning")
+            refused = mesh.zmqnet("send", "-n", "alpha", "-q", "majority", "-t", "20s", "two")
+            assert refused.code == 8 and "cannot be printed" in refused.err, refused
+            send(mesh, "-n", "bravo", "-q", "majority", "two")
+
+
 def test_a_stuck_reader_loses_no_entry_and_stops_no_other_replica():
     """The entries that alpha could not print before SIGTERM come after its next start."""
     entries = ["one", "two", "three"]

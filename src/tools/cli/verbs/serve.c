@@ -183,6 +183,19 @@ static void answer_printed(struct zn_spool_job *job)
     free(m);
 }
 
+/* A coordinator runs its own handler before it forwards a broadcast. While its output is stuck, the
+ * other replicas would get nothing until the timeout. After a refusal, the client knows at once
+ * that it may send the message through another replica. */
+static bool would_delay_others(struct server *s, zmqnet_node *node, const struct zmqnet_message *m)
+{
+    if (strcmp(m->from, zmqnet_node_name(node)) != 0 || !zn_spool_is_stuck(&s->out))
+        return false;
+    zmqnet_peers *peers = zmqnet_node_peers(node);
+    bool has_others = zmqnet_peers_count(peers) > 1;
+    zmqnet_peers_free(&peers);
+    return has_others;
+}
+
 static int on_message(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
 {
     static const char why[] = "the message cannot be printed, because standard output does not "
@@ -209,7 +222,8 @@ static int on_message(zmqnet_node *node, const struct zmqnet_message *m, void *a
     snprintf(copy->from, sizeof copy->from, "%s", m->from);
     if (m->body_bytes > 0)
         memcpy(copy->body, m->body, m->body_bytes);
-    if (zn_spool_submit(&s->out, &copy->line.job, ZN_UNPRINTED_MAX))
+    if (!would_delay_others(s, node, m) &&
+        zn_spool_submit(&s->out, &copy->line.job, ZN_UNPRINTED_MAX))
         return ZMQNET_LATER;
     free(copy);
     int rc = zmqnet_answer(node, m->token, ZMQNET_CODE_TRY_ANOTHER, why, sizeof why - 1);
