@@ -11,6 +11,7 @@
 #include "base/shard_name.h"
 #include "cluster/directory.h"
 #include "disk/files/io.h"
+#include "disk/files/names.h"
 #include "mesh/peers/load.h"
 #include "mesh/peers/peers.h"
 #include "mesh/transport/local.h"

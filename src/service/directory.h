@@ -42,8 +42,6 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
 
 /* ---- the files of the packages ---- */
 
-#define ZN_WORKERS_LOCK "workers.lock"
-
 /* Creates the directory and ZN_WORKERS_LOCK in it, unless they exist. */
 [[nodiscard]] int zn_service_make_directory(const char *dir, struct zmqnet_diag *diag);
 

@@ -25,6 +25,9 @@
 #define ZN_NEW_SNAPSHOT_NAME "snapshot.new"
 #define ZN_INCOMING_NAME "incoming.new"
 
+/* Beside the data directory of a service, for the election of a worker. */
+#define ZN_WORKERS_LOCK "workers.lock"
+
 /* In a directory of backups, each file is named after its log's subdirectory, plus this suffix. */
 #define ZN_BACKUP_SUFFIX ".backup"
 

@@ -60,12 +60,38 @@ static void name_record(const struct zn_mount_record *record, char name[NAME_MAX
     snprintf(name, NAME_MAX + 1, "backup-disk%s%s", record->log[0] ? "-" : "", record->log);
 }
 
+/* Skips the slashes and the "." components at the start of a path. */
+static const char *skip_separators(const char *path)
+{
+    while (path[0] == '/' || (path[0] == '.' && (path[1] == '/' || path[1] == '\0')))
+        path++;
+    return path;
+}
+
+/* Returns what follows `parent` in `path`, or nullptr if `path` does not begin with `parent`. It
+ * compares components, so "/mnt/./disk/" is the same as "/mnt/disk". */
+static const char *find_rest(const char *path, const char *parent)
+{
+    for (;;) {
+        path = skip_separators(path);
+        parent = skip_separators(parent);
+        const size_t n = strcspn(parent, "/");
+        if (n == 0)
+            return path;
+        if (strcspn(path, "/") != n || memcmp(path, parent, n) != 0)
+            return nullptr;
+        path += n;
+        parent += n;
+    }
+}
+
 int zn_mount_record_read(struct zn_mount_record *record)
 {
     char name[NAME_MAX + 1], path[PATH_MAX + sizeof name], text[RECORD_BYTES_MAX];
     size_t bytes;
     struct stat file;
     record->point[0] = '\0';
+    record->is_of_dir = false;
     if (find_device(record->home, &record->home_device) != 0)
         return -1;
     name_record(record, name);
@@ -73,10 +99,17 @@ int zn_mount_record_read(struct zn_mount_record *record)
     errno = zn_file_read(path, 0, text, sizeof text, &bytes, &file);
     if (errno != 0)
         return errno == ENOENT || errno == EFBIG ? 0 : -1;
-    size_t n = strlen(record->dir);
-    if (bytes > n + 2 && memcmp(text, record->dir, n) == 0 && text[n] == '\n' &&
-        text[bytes - 1] == '\n')
-        snprintf(record->point, sizeof record->point, "%.*s", (int)(bytes - n - 2), text + n + 1);
+    if (bytes == 0 || text[bytes - 1] != '\n')
+        return 0;
+    text[bytes - 1] = '\0';
+    char *point = strrchr(text, '\n');
+    if (!point)
+        return 0;
+    *point++ = '\0';
+    const char *rest = find_rest(record->dir, text);
+    record->is_of_dir = rest && !rest[0];
+    if (record->is_of_dir || find_rest(record->dir, point))
+        snprintf(record->point, sizeof record->point, "%s", point);
     return 0;
 }
 
@@ -84,7 +117,8 @@ bool zn_mount_is_missing(const struct zn_mount_record *record, const struct zn_m
 {
     size_t n = strlen(found->point);
     bool is_further_up = strncmp(record->point, found->point, n) == 0 && record->point[n] == '/';
-    return record->point[0] && (is_further_up || found->device == record->home_device);
+    return record->point[0] &&
+           (is_further_up || (record->is_of_dir && found->device == record->home_device));
 }
 
 static int write_record(const struct zn_mount_record *record, int home_fd, const char *point)
@@ -106,11 +140,11 @@ static int write_record(const struct zn_mount_record *record, int home_fd, const
 }
 
 /* The disk of the data cannot be missing while the replica runs, so it is not recorded. The record
- * of an earlier directory may stay, because it applies only to that directory. */
+ * of an unrelated directory may stay, because it does not apply. */
 int zn_mount_record_update(const struct zn_mount_record *record, const struct zn_mount *found)
 {
     const char *point = found->device == record->home_device ? "" : found->point;
-    if (strcmp(point, record->point) == 0)
+    if (strcmp(point, record->point) == 0 && (record->is_of_dir || !point[0]))
         return 0;
     int home_fd = zn_fs_open(AT_FDCWD, record->home, O_PATH | O_DIRECTORY);
     int rc = home_fd < 0 ? -1 : write_record(record, home_fd, point);

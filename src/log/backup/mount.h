@@ -39,9 +39,10 @@ struct zn_mount_record {
 
     dev_t home_device;
     char point[PATH_MAX]; /* "" if no disk is recorded for `dir` */
+    bool is_of_dir; /* otherwise the file names another directory, and `dir` lies below `point` */
 };
 
-/* Sets `home_device` and `point`. A damaged file counts as missing. */
+/* Sets the members from `home_device` on. A damaged file counts as missing. */
 [[nodiscard]] int zn_mount_record_read(struct zn_mount_record *record);
 /* Returns whether `found`, where `dir` now leads, shows that the recorded disk is missing. */
 bool zn_mount_is_missing(const struct zn_mount_record *record, const struct zn_mount *found);

@@ -35,6 +35,14 @@ static bool is_snapshot(int dir, const char *name)
            zn_fs_lstat(dir, ZN_METADATA_NAME, &metadata) == 0;
 }
 
+/* A lock file is empty, but a second process could lock the file that replaces it. */
+static bool is_lock(int dir, const char *name)
+{
+    struct stat manifest;
+    return strcmp(name, ZN_WORKERS_LOCK) == 0 ||
+           (strcmp(name, ZN_LOCK_NAME) == 0 && zn_fs_lstat(dir, ZN_MANIFEST_NAME, &manifest) == 0);
+}
+
 static int fail_to_read(struct zmqnet_diag *why, const char *cause)
 {
     return zn_error_set(why, ZMQNET_ESYSTEM, "it cannot be read: %s", cause);
@@ -61,7 +69,7 @@ int zn_overwrite_check(int dir, const char *name, enum zn_output_kind kind, stru
         return 0;
     if (S_ISBLK(file.st_mode))
         return zn_error_set(why, ZMQNET_ESTATE, "it is a block device");
-    if (is_snapshot(dir, name))
+    if (is_snapshot(dir, name) || is_lock(dir, name))
         return zn_error_set(why, ZMQNET_ESTATE, "it is a part of a data directory");
 
     struct zn_input input;

@@ -283,6 +283,7 @@ def test_a_backup_replaces_only_a_backup(log):
         (["link"], "it is not a backup"),
         (["--all", "all"], "it is not a backup"),
         ([snapshot], "it is a part of a data directory"),
+        ([snapshot.parent.with_name("lock")], "it is a part of a data directory"),
     ]:
         done = log.zmqnet("backup", *args, extra_env={"ZMQNET_FORCE": "no"})
         assert done.code == 1 and f"was not replaced, because {why}" in done.err, done
