@@ -300,7 +300,12 @@ void zn_environment_check_names(struct zn_environment *environment,
             meant = nullptr;
         }
         zn_make_printable(name);
-        if (meant)
+        if (meant && begins_with(name, "\ufeff"))
+            zn_error_set(&environment->error, ZMQNET_ECONFIG,
+                         PREFIX "%s would be ignored, because its name begins with a byte order "
+                                "mark. Save the file of variables as UTF-8 without that mark",
+                         meant);
+        else if (meant)
             zn_error_set(&environment->error, ZMQNET_ECONFIG,
                          "the variable \"%s\" would be ignored. Did you mean " PREFIX
                          "%s? Rename the variable, or unset it",

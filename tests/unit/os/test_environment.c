@@ -125,7 +125,7 @@ TEST(a_near_miss_names_the_variable_that_was_meant)
         {"ZQMNET_JOIN=secret", "ZMQNET_JOIN?"},
         {"ZMQNET_JOIN =secret", "ZMQNET_JOIN?"},
         {"export ZMQNET_JOIN=secret", "ZMQNET_JOIN?"},
-        {"\ufeffZMQNET_JOIN=secret", "ZMQNET_JOIN?"},
+        {"\ufeffZMQNET_JOIN=secret", "byte order mark"},
         {"ZMQNET_DATA_DIR=", "ZMQNET_DATA?"},
         {"ZMQNET_DIR=secret", "ZMQNET_DATA?"},
         {"ZMQNET_PEERS_PATH=secret", "ZMQNET_PEERS?"},
