@@ -15,7 +15,7 @@ from support.wait import wait_until
 
 @pytest.mark.needs("loop devices")
 def test_a_replica_answers_while_its_file_system_is_frozen():
-    """The replica has its log and its output there, and answers all messages meanwhile."""
+    """The replica has its log and its output there. It answers, but acks no unprinted message."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
         script = 'exec "$@" > "$0/out" 2> "$0/err"'
@@ -38,8 +38,11 @@ def test_a_replica_answers_while_its_file_system_is_frozen():
         with frozen(disk):
             assert log.append("two").code == 0
             for text in ("three", "four"):
-                sent = log.zmqnet("send", "-n", "alpha", text)
-                assert sent.code == 0, sent
+                sent = log.zmqnet("send", "--json", "-n", "alpha", "-q", "2", "-t", "20s", text)
+                outcomes = {peer["name"]: peer["outcome"] for peer in sent.json["peers"]}
+                assert sent.code == 0 and outcomes["bravo"] == "unknown", sent
+            status = log.zmqnet("status", "--json", "-n", "bravo")
+            assert status.code in (0, 3) and status.json["logs"], status
         assert log.append("five").code == 0
 
         def applied():
@@ -47,6 +50,7 @@ def test_a_replica_answers_while_its_file_system_is_frozen():
             return texts([line for line in lines if line.startswith("apply ")])
 
         wait_until(lambda: applied() == ["one", "two", "five"], 20, "bravo applies all")
+        wait_until(lambda: " four\n" in (disk / "out").read_text(), 20, "bravo prints the messages")
         bravo.kill()
 
 

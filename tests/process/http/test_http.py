@@ -499,7 +499,9 @@ def test_a_bad_token_file_is_refused(token):
                 "--http-token",
                 path,
             )
-            assert done.code == code and f"{path}{why}" in done.err, done
+            # A path that does not exist may be the token itself.
+            assert done.code == code and why in done.err, done
+            assert (f"{path}" in done.err) == path.exists(), done
 
         refused(token.with_name("missing"), 2, "the file of the token does not exist")
         token.chmod(0o644)

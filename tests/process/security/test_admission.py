@@ -104,7 +104,7 @@ def test_every_command_tells_a_stranger_the_cures():
             done = mesh.zmqnet(*command, at=STRANGER)
             said = done.out + done.err
             assert done.code == 7, done
-            assert names_the_cures(said) or "with keys, or with security set to none" in said, done
+            assert names_the_cures(said) or "requires keys, or security set to none" in said, done
 
 
 @hosts
