@@ -55,6 +55,9 @@ class Engine(netns.NetnsMesh):
     def follow(self, commands):
         """Run lines of the guide. Those for the engine go to command()."""
         for line in commands.splitlines():
+            if private := re.fullmatch(r"\(umask 077; (kubectl .* > (\S+))\)", line):
+                (self.files / private[2]).touch(0o600)
+                line = private[1]
             if line.startswith(("docker ", "kubectl ")):
                 self.command(shlex.split(line)[1:])
                 continue
