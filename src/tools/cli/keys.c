@@ -47,8 +47,8 @@ void zn_keys_explain(const struct zn_options *o, const zmqnet_peers *peers, stru
         [ZMQNET_SECURITY_NONE] = "no keys, so a replica admits only the clients on its own "
                                  "machine and on the hosts of this file. For other clients, run "
                                  "`zmqnet keys init`, or set \"security\": \"none\"",
-        [ZMQNET_SECURITY_MOVING] = "keys are used if both sides have one, but connections without "
-                                   "a key are still accepted from the hosts of this file",
+        [ZMQNET_SECURITY_MOVING] = ("keys are used if both sides have one, but connections without "
+                                    "a key are still accepted from the hosts of this file"),
         [ZMQNET_SECURITY_REQUIRED] = "keys are required, so connections without a key are refused",
     };
     static const char admits_all[] = "no keys, and \"security\" is \"none\", so anyone who can "

@@ -156,7 +156,7 @@ static void format_word(const struct zn_spool_job *job, struct zn_text *out)
 static int state_of(struct zn_spool *s, const struct zn_spool_job *job)
 {
     pthread_mutex_lock(&s->lock);
-    int state = job->state;
+    int state = (int)job->state;
     pthread_mutex_unlock(&s->lock);
     return state;
 }
