@@ -81,8 +81,6 @@ def package_node():
     ignore = shutil.ignore_patterns("node_modules", "tests", addon.name)
     shutil.copytree(ROOT / "sdk/node", copy, ignore=ignore)
     (copy / addon.name).symlink_to(addon)
-    if not needs.refusal("npm registry"):  # only the tests of cron expressions need croner
-        shutil.copytree(node_types() / "croner", copy / "node_modules/croner")
     return copy
 
 

@@ -70,6 +70,9 @@
     X(sandbox_finish, sandboxFinish)   /* release, handlers, number, outcome */                    \
     /* keys.c */                                                                                   \
     X(key_part, keyPart) /* kind, a Buffer or a string, isDescending */                            \
+    /* cron.c; the texts are Buffers */                                                            \
+    X(cron_check, cronCheck)    /* expression, zone, offsetAt, nowUs */                            \
+    X(cron_next_us, cronNextUs) /* expression, offsetAt, afterUs */                                \
     /* calls.c; `timeout` of an append or a query is followed by its authority */                  \
     X(send, send)                  /* handle, call, options, body, peer */                         \
     X(append, append)              /* handle, call, timeout, body, logName, key, retry, log */     \

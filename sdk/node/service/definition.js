@@ -119,12 +119,7 @@ function timesOf(name, given) {
     }
     if (every !== undefined)
         throw new TypeError(`${name} has both \`every\` and \`cron\`. Remove one of them`);
-    try {
-        return { cron, timezone, internal, schedule: new Schedule(cron, timezone) };
-    } catch (error) {
-        const text = `the schedule of ${name}, ${show(cron)} in ${timezone}, cannot be used`;
-        throw new TypeError(`${text}: ${error.message}`, { cause: error });
-    }
+    return { cron, timezone, internal, schedule: new Schedule(cron, timezone) };
 }
 
 function periodicOf(given = {}, definition) {

@@ -158,9 +158,8 @@ export class Executor {
     /* The next run of a command with a cron expression, as addon/core.h wants it. */
     nextTime({ number, afterUs }) {
         const { functions, periodic } = this.definition;
-        const ms = periodic.get(functions[number].name).schedule.next(Math.floor(afterUs / 1000));
         const reply = Buffer.alloc(8);
-        if (ms < Infinity) reply.writeBigUInt64LE(1000n * BigInt(ms));
+        reply.writeBigUInt64LE(periodic.get(functions[number].name).schedule.nextUs(afterUs));
         return { code: 0, reply };
     }
 

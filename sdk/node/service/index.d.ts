@@ -207,9 +207,9 @@ export type Periodic = (
           timezone?: never;
       }
     | {
-          /** Five fields, as in "0 3 * * *": minute, hour, day, month and day of the week. When the
-           * clocks change, a time that is skipped runs at the end of the gap, and a time that
-           * occurs twice runs the first time. With `*` in the hour, it follows the clock. */
+          /** Five fields, as in "0 3 * * *": minute, hour, day, month and day of the week. They
+           * mean what they mean to Debian's cron, also when the clocks change. The rules are in
+           * docs/reference/cron.md. */
           cron: string;
           /** A name such as "Europe/Berlin". The default is "UTC". */
           timezone?: string;

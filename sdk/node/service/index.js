@@ -27,7 +27,7 @@
  *     deferred      setTimer(), cancelTimer() and enqueue()
  *     state         `this` of a call, and its commit
  *     definition    service()
- *     cron          the times of a cron expression
+ *     cron          the time zone of a cron expression
  *     importing     which modules are calling, and when their import has finished
  *     declarations  table() and index()
  *     tables        tables, indexes and ranges, as a call sees them

@@ -66,8 +66,7 @@ def test_the_npm_package_installs_and_works_in_an_empty_project():
         assert (package / "LICENSE").read_text() == (env.ROOT / "LICENSE").read_text()
         assert (package / "index.d.ts").exists() and (package / "service/index.d.ts").exists()
         assert not [*package.rglob("tests")]
-        assert [path.name for path in (package / "node_modules").iterdir()] == ["croner"]
-        assert (package / "node_modules/croner/LICENSE").exists()
+        assert not (package / "node_modules").exists()
 
         nodejs.copy("beside_tls.mjs", mesh.dir / "program.js")
         loaded = json.loads(

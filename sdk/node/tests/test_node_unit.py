@@ -1,15 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Runs each node:test case of *.test.mjs as one pytest test, in a process of its own.
 
-To run one file by hand, give the package its addon, croner and zod first:
+To run one file by hand, give the package its addon and zod first:
 
     ln -s ../../build/sdk/node/zmqnet.node sdk/node/
     npm ci --prefix sdk/node
     node --test sdk/node/tests/sandbox.test.mjs
 
 A case must start a line with `test("its title"`. A comment on the line before it sets its marks,
-as in `// pytest: slow, limit(120), zod`, where `zod` or `croner` says that the case needs that
-module.
+as in `// pytest: slow, limit(120), zod`, where `zod` says that the case needs that module.
 """
 
 import pathlib
@@ -22,7 +21,6 @@ from support.mesh import Mesh
 
 pytestmark = nodejs.unsanitized
 
-MODULES = ("zod", "croner")
 CASE = re.compile(r'^(?:// pytest: (.*)\n)?test\(\s*"([\w ,]+)"', re.M)
 
 
@@ -43,16 +41,16 @@ def cases():
             yield pytest.param(
                 path.name,
                 title,
-                any(word in MODULES for word in words),
-                marks=[mark_of(word) for word in words if word not in MODULES],
+                "zod" in words,
+                marks=[mark_of(word) for word in words if word != "zod"],
                 id=path.name.removesuffix(".test.mjs") + "-" + re.sub(r"\W+", "_", title),
             )
 
 
-@pytest.mark.parametrize("file, title, needs_modules", list(cases()))
-def test_node_case(file, title, needs_modules):
-    if needs_modules:
-        nodejs.install_zod()  # which skips the test unless both can be downloaded
+@pytest.mark.parametrize("file, title, needs_zod", list(cases()))
+def test_node_case(file, title, needs_zod):
+    if needs_zod:
+        nodejs.install_zod()  # which skips the test unless zod can be downloaded
     with Mesh(1, run=0) as mesh:
         process = mesh.spawn(
             "node",

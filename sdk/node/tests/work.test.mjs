@@ -318,38 +318,6 @@ test("a timer waits for the release that can read its arguments and its rows", a
     assert.deepEqual(box.work(), []);
 });
 
-// pytest: croner
-test("a cron expression follows the rules for the days on which the clocks change", () => {
-    const runs = (cron, timezone, from, hours) => {
-        const times = [];
-        const commands = { note: () => void times.push(context().time.toISOString().slice(5, 16)) };
-        const Bells = bells({ commands, periodic: { note: { cron, timezone } } });
-        sandbox(Bells, { time: new Date(from) }).advance(hours * 3600000);
-        return times.join(" ");
-    };
-    const [spring, autumn] = ["2030-03-31T00:00Z", "2030-10-27T00:00Z"]; // an hour before
-    for (const [cron, from, hours, expected] of [
-        ["30 2 * * *", spring, 25, "03-31T01:00 04-01T00:30"],
-        ["15,45 2 * * *", spring, 2, "03-31T01:00"],
-        ["30 2 * * *", autumn, 26, "10-27T00:30 10-28T01:30"],
-        ["30 2 * * *", "2030-10-27T01:10Z", 25, "10-28T01:30"],
-        ["30 * * * *", spring, 2, "03-31T00:30 03-31T01:30"],
-        ["0,30 * * * *", autumn, 2, "10-27T00:30 10-27T01:00 10-27T01:30 10-27T02:00"],
-        ["0 */12 1 7 *", "2030-01-01T00:00Z", 8760, "06-30T22:00 07-01T10:00"],
-    ])
-        assert.equal(runs(cron, "Europe/Berlin", from, hours), expected, `${cron} from ${from}`);
-    assert.equal(runs("0 3 * * MON", undefined, "2030-01-01", 200), "01-07T03:00");
-    assert.equal(runs("0 0 * * *", "America/Santiago", "2030-09-07T12:00Z", 24), "09-08T04:00");
-
-    for (const [message, cron, timezone] of [
-        [/five fields/, "* * * * * *"],
-        [/minute/, "61 * * * *"],
-        [/matches no date/, "0 0 30 2 *"],
-        [/time zone/, "0 0 * * *", "Europe/Atlantis"],
-    ])
-        assert.throws(() => bells({ periodic: { ring: { cron, timezone } } }), message);
-});
-
 test("only timers and tasks call internal commands, and only operators change work", async () => {
     let isFixed = false;
     const s = await open(

@@ -21,6 +21,7 @@
  *   core.c      Driver, World and Release: the service core, at a replica and in a sandbox
  *   plan.c      Plan: converts between the values of a type and JSON
  *   json.c      reads and writes plain JSON
+ *   cron.c      checks a cron expression, and finds its next time
  *   keys.c      encodes the parts of a key
  *   http.c      Http: the HTTP server of a replica
  *   log.c       Raft: a replicated log, whose callbacks run Python code
@@ -203,10 +204,11 @@ uint64_t py_next_time(uint32_t function, uint64_t after_us, void *log);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
 
-/* ---- keys.c, plan.c, core.c, cluster.c and service.c ---- */
+/* ---- keys.c, cron.c, plan.c, core.c, cluster.c and service.c ---- */
 
 bool py_add_cluster(PyObject *module);
 bool py_add_core(PyObject *module);
+bool py_add_cron(PyObject *module);
 bool py_add_keys(PyObject *module);
 bool py_add_plan(PyObject *module);
 bool py_add_service(PyObject *module);

@@ -363,6 +363,13 @@ def key_part(kind: int, value: object, is_descending: bool, /) -> bytes:
     """The data of the part is the value if that is bytes, and otherwise str(value). Raises
     OverflowError for a number that is out of range or malformed."""
 
+def cron_check(
+    expression: str, zone: str, offset_at: Callable[[int], int] | None, now_us: int, /
+) -> str:
+    """Returns why the schedule is refused, or "". `offset_at` is None if the zone is unknown."""
+
+def cron_next_us(expression: str, offset_at: Callable[[int], int], after_us: int, /) -> int: ...
+
 PLAN_OTHER: int
 PLAN_PLAIN: int
 PLAN_CHOICE: int

@@ -99,7 +99,8 @@ class Driver:
         return self.receive()
 
     def sandbox(self, service, **options):
-        """Creates the sandbox. If there is one already, upgrades it to this service."""
+        """Upgrades the sandbox to this service. Creates a sandbox if there is none, or if the
+        options contain its `time`."""
         self.ask("sandbox", service=service, **options)
         return self
 

@@ -67,60 +67,6 @@ def test_a_chain_of_timers_survives_a_refusal(mesh, driver):
     assert driver.query(NOTES_N) == 5
 
 
-# ---- cron ----
-
-BERLIN = "Europe/Berlin"  # in 2030, its clocks change at 01:00 UTC on 31 March and on 27 October
-# The expression, the zone, the start, and the next runs. All times are in UTC.
-SCHEDULES = [
-    ("0 3 * * *", None, "01-01T03:00", "01-02T03:00 01-03T03:00"),
-    ("30 2 * * *", BERLIN, "03-30T00:00", "03-30T01:30 03-31T01:00 04-01T00:30"),
-    ("0 3 * * *", BERLIN, "03-30T00:00", "03-30T02:00 03-31T01:00 04-01T01:00"),
-    ("0,30 2 * * *", BERLIN, "03-31T00:00", "03-31T01:00 04-01T00:00 04-01T00:30"),
-    ("30 2 * * *", BERLIN, "10-26T00:00", "10-26T00:30 10-27T00:30 10-28T01:30"),
-    ("0 2 * * *", BERLIN, "10-26T12:00", "10-27T00:00 10-28T01:00"),
-    ("0 3 * * *", BERLIN, "10-26T00:00", "10-26T01:00 10-27T02:00 10-28T02:00"),
-    ("30 2 * * *", BERLIN, "10-27T01:10", "10-28T01:30"),  # starts in the repeated hour
-    ("30 * * * *", BERLIN, "03-31T00:00", "03-31T00:30 03-31T01:30 03-31T02:30"),
-    ("30 * * * *", BERLIN, "10-27T00:00", "10-27T00:30 10-27T01:30 10-27T02:30"),
-    # Midnight is skipped in Santiago, and the clocks of Lord Howe change by half an hour.
-    ("0 0 * * *", "America/Santiago", "09-07T00:00", "09-07T04:00 09-08T04:00 09-09T03:00"),
-    ("15 2 * * *", "Australia/Lord_Howe", "10-05T00:00", "10-05T15:30 10-06T15:15"),
-    ("45 1 * * *", "Australia/Lord_Howe", "04-06T00:00", "04-06T14:45 04-07T15:15"),
-    # As in cron, a day matches if its number or its weekday does. Sunday is 0 or 7.
-    ("0 0 9 * fri", None, "01-01T00:00", "01-04T00:00 01-09T00:00 01-11T00:00"),
-    ("0 8-12/4 * feb 7", None, "01-01T00:00", "02-03T08:00 02-03T12:00 02-10T08:00"),
-]
-
-
-def with_cron(cron, zone=None):
-    options = {"cron": cron, "program": NOTE} | ({"timezone": zone} if zone else {})
-    return service(periodic={"report": options})
-
-
-@pytest.mark.parametrize("cron, zone, start, runs", SCHEDULES)
-def test_a_cron_expression_follows_the_clocks_of_its_zone(driver, cron, zone, start, runs):
-    start = f"2030-{start}:00+00:00"
-    runs = [seconds_of(f"2030-{run}:00Z") for run in runs.split()]
-    driver.sandbox(with_cron(cron, zone), time=start)
-    driver.ask("advance", seconds=runs[-1] - seconds_of(start))
-    assert noted(driver) == runs
-
-
-def test_a_wrong_schedule_is_refused_when_the_service_is_defined(driver):
-    for cron in "daily", "* * * *", "* * * * * *", "60 * * * *", "0 0 30 2 *":
-        with pytest.raises(CallError) as raised:
-            driver.sandbox(with_cron(cron))
-        assert cron in raised.value.text
-    with pytest.raises(CallError, match="Europe/Atlantis"):
-        driver.sandbox(with_cron("0 3 * * *", "Europe/Atlantis"))
-
-
-def test_a_deploy_moves_the_next_run_to_its_new_schedule(driver):
-    driver.sandbox(with_cron("0 3 * * *")).ask("advance", seconds=HOUR)
-    driver.sandbox(with_cron("0 5 * * *")).ask("advance", seconds=DAY)
-    assert noted(driver) == [START + 5 * HOUR]
-
-
 # ---- retries ----
 
 

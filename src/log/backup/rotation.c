@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/calendar.h"
 #include "disk/files/header.h"
 #include "disk/files/snapshot_file.h"
 #include "log/backup/limits.h"
@@ -18,21 +19,14 @@
 
 /* ---- names ---- */
 
-static unsigned days_in_month(unsigned year, unsigned month)
-{
-    static const unsigned days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    bool is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    return days[month - 1] + (month == 2 && is_leap_year);
-}
-
 /* gmtime_r() reads the files of the time zone, which only src/os may do. */
 static void format_time(uint64_t time_s, char text[32])
 {
     unsigned year = 1970, month = 1;
     uint64_t days = time_s / DAY_S;
     unsigned seconds = (unsigned)(time_s % DAY_S);
-    while (days >= days_in_month(year, month) && year <= YEAR_MAX) {
-        days -= days_in_month(year, month);
+    while (days >= zn_days_in_month(year, month) && year <= YEAR_MAX) {
+        days -= zn_days_in_month(year, month);
         year += month == 12;
         month = month % 12 + 1;
     }
@@ -49,7 +43,7 @@ static bool parse_time(const char *text, uint64_t *time_s)
         return false;
     uint64_t days = day - 1;
     for (unsigned i = 1970 * 12; i + 1 < year * 12 + month; i++)
-        days += days_in_month(i / 12, i % 12 + 1);
+        days += zn_days_in_month(i / 12, i % 12 + 1);
     *time_s = days * DAY_S + hour * 3600 + minute * 60 + second;
     return true;
 }

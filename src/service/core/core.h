@@ -21,6 +21,7 @@
  *   census.c     counts the stored work
  *   steps.c      the appends of a scheduler: their encoding, and what they do
  *   work.c       the rules: retries, lost attempts, schedules, and a clock that has gone back
+ *   cron.c       the times of a cron expression, which the packages ask for
  *   keys.c       idempotency keys
  *   release.c    the functions that the program has declared
  *   item.c       the records and the queues of timers and tasks

@@ -3,6 +3,7 @@
 sources = {
   'census.c': [],
   'core.c': ['marked'],
+  'cron.c': [],
   'deploy.c': ['marked'],
   'item.c': [],
   'keys.c': ['marked'],

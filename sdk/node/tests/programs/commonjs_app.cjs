@@ -7,7 +7,7 @@ exports.App = service({
     name: "App",
     state: () => ({ n: 0 }),
     commands: { ring() {} },
-    periodic: { ring: { cron: "0 3 * * *" } }, // which needs the croner of the package
+    periodic: { ring: { cron: "0 3 * * *" } },
     migrations: {
         2() {
             setTimer("k", 0, "ring");

@@ -1,36 +1,39 @@
 # SPDX-License-Identifier: MIT
-"""The schedule of a periodic command that has a cron expression."""
+"""The schedule of a periodic command that has a cron expression. src/service/core/cron.c has the
+rules, and this module gives it the time zones of Python."""
 
 import datetime
+import functools
+import time
 import zoneinfo
 
-from .layout import time_of, to_us
+from .. import _native as lib
+
+
+@functools.cache
+def zone_names() -> dict[str, str]:
+    """The names of the IANA database, by their lower case, because Node.js ignores the case. The
+    two that are left out are files of that database, but stand for no definite zone."""
+    names = zoneinfo.available_timezones() - {"Factory", "localtime"}
+    return {name.lower(): name for name in names}
 
 
 class Cron:
     """Raises ValueError for an expression or a time zone that is not valid."""
 
-    def __init__(self, expression: str, timezone: str) -> None:
-        import cronsim  # only here, because most services do not need it
-
-        self._times = cronsim.CronSim
+    def __init__(self, expression: str, timezone: str | zoneinfo.ZoneInfo) -> None:
+        given = str(getattr(timezone, "key", timezone))
+        name = zone_names().get(given.lower())
         self._expression = expression
-        try:
-            self._zone = zoneinfo.ZoneInfo(getattr(timezone, "key", timezone))
-        except LookupError, ValueError, OSError, TypeError:
-            text = f'{timezone!r} is not a time zone. Use a name such as "Europe/Berlin"'
-            raise ValueError(text) from None
-        try:
-            if len(expression.split()) != 5:
-                raise cronsim.CronSimError("It must have five fields")
-            if not self.next_us(to_us(datetime.datetime.now(datetime.UTC))):
-                raise cronsim.CronSimError("It never matches")
-        except cronsim.CronSimError as error:
-            text = f'{expression!r} is not a cron expression such as "0 3 * * *". {error}'
-            raise ValueError(text) from None
+        self._zone = zoneinfo.ZoneInfo(name) if name else None
+        offset_at = self._offset_at if name else None
+        if refusal := lib.cron_check(expression, given, offset_at, time.time_ns() // 1000):
+            raise ValueError(refusal)
 
     def next_us(self, after_us: int) -> int:
-        """Returns 0 if there is no later time. In an hour that the clocks repeat, the library may
-        first yield a time of the earlier pass."""
-        times = map(to_us, self._times(self._expression, time_of(after_us).astimezone(self._zone)))
-        return next((time_us for time_us in times if time_us > after_us), 0)
+        return lib.cron_next_us(self._expression, self._offset_at, after_us)
+
+    def _offset_at(self, time_s: int) -> int:
+        offset = datetime.datetime.fromtimestamp(time_s, self._zone).utcoffset()
+        assert offset is not None
+        return int(offset.total_seconds())

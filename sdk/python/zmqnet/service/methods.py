@@ -191,9 +191,9 @@ def periodic[S, **P, R](
         @zmqnet.periodic("0 3 * * *", timezone="Europe/Berlin")
 
     schedule  An interval from 10 ms to 10 years, as a timedelta or in seconds. The first run is one
-              interval after the deploy. Or a cron expression with five fields.
-    timezone  The IANA time zone of a cron expression. The default is UTC. A daily command runs
-              exactly once on the days on which the clocks change.
+              interval after the deploy. Or a cron expression, which means what it means to Debian's
+              cron, also when the clocks change: docs/reference/cron.md.
+    timezone  The IANA time zone of a cron expression. The default is UTC.
     internal  If False, clients can call the command too.
     since     See command().
 

@@ -272,7 +272,7 @@ async function call({ request, program, options }) {
 const requests = {
     sandbox({ service, time }) {
         const options = time ? { time: new Date(time) } : {};
-        handle = (handle ? handle.upgrade : sandbox)(makeService(service), options);
+        handle = (handle && !time ? handle.upgrade : sandbox)(makeService(service), options);
     },
     async open({ service, options }) {
         handle = await open(makeService(service), translate(options));

@@ -351,7 +351,7 @@ class Driver:
 
     def sandbox(self, service, time=None):
         cls = make_service(service)
-        deploy = self.handle.upgrade if self.handle else zmqnet.testing.Sandbox
+        deploy = self.handle.upgrade if self.handle and not time else zmqnet.testing.Sandbox
         options = {"time": datetime.datetime.fromisoformat(time)} if time else {}
         self.handle, self.service = deploy(cls, **options), cls
 
