@@ -119,7 +119,8 @@ def test_both_packages_accept_the_same_time_zones(both):
         assert start < run <= start + DAY
     of_files = "localtime posixrules Factory posix/Europe/Berlin right/UTC zone.tab Europe ../UTC"
     of_icu = "PST bst SystemV/EST5 US/Pacific-New Canada/East-Saskatchewan Etc/Unknown +01:00 -05"
-    for zone in "", " UTC", "Europe/Atlantis", *of_files.split(), *of_icu.split():
+    strays = "", " UTC", "Europe/Atlantis", "build/etc/localtime", "Asia/\N{KELVIN SIGN}olkata"
+    for zone in *strays, *of_files.split(), *of_icu.split():
         assert f'"{zone}" is not a time zone' in both("0 3 * * *", zone, start, 0)
 
 

@@ -12,10 +12,10 @@ from .. import _native as lib
 
 @functools.cache
 def zone_names() -> dict[str, str]:
-    """The names of the IANA database, by their lower case, because Node.js ignores the case. The
-    two that are left out are files of that database, but stand for no definite zone."""
-    names = zoneinfo.available_timezones() - {"Factory", "localtime"}
-    return {name.lower(): name for name in names}
+    """The names of the IANA database, by their lower case, because Node.js ignores the case. Each
+    begins with a capital, unlike the files that systems add, such as "localtime"."""
+    names = zoneinfo.available_timezones() - {"Factory"}  # which stands for an unknown zone
+    return {name.lower(): name for name in names if name[0].isupper()}
 
 
 class Cron:
@@ -23,7 +23,7 @@ class Cron:
 
     def __init__(self, expression: str, timezone: str | zoneinfo.ZoneInfo) -> None:
         given = str(getattr(timezone, "key", timezone))
-        name = zone_names().get(given.lower())
+        name = zone_names().get(given.lower()) if given.isascii() else None
         self._expression = expression
         self._zone = zoneinfo.ZoneInfo(name) if name else None
         offset_at = self._offset_at if name else None
