@@ -183,6 +183,16 @@ export class Catalog {
         return readStored(text);
     }
 
+    /* Returns undefined instead of throwing, because a command may replace what it cannot read. */
+    readIfPossible(storedName, text) {
+        try {
+            return this.read(storedName, text);
+        } catch (error) {
+            if (error instanceof Mismatch) return undefined;
+            throw error;
+        }
+    }
+
     /* Throws Mismatch unless this JSON may replace `old`. */
     checkWrite(storedName, text, old = "") {
         if (hasHalfPair(text) && !hasHalfPair(old)) throw halfPair();

@@ -15,10 +15,12 @@ import { checkConstants, checkKeys } from "./foreign.js";
 import * as layout from "./layout.js";
 import { bytesOf, fromBytes, rangeOf, splitRow, tablePrefix } from "./layout.js";
 import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
-import { FORMAT, checkFormat, merge, misfit, own, readSchema, textOfSchema } from "./schema.js";
+import { FORMAT, checkFormat, defaultTextOf, merge, misfit, own } from "./schema.js";
+import { readSchema, textOfSchema } from "./schema.js";
+import { checkTypes } from "./types.js";
 import { Mismatch, at, findRoundedInteger, isPlainObject, isUnicode } from "./values.js";
 import { parseInstant, rawMember, readForeign, show, validateStrictly } from "./values.js";
-import { halfPair, writeArguments, writeInstant, writeStored } from "./values.js";
+import { halfPair, readStored, writeArguments, writeInstant, writeStored } from "./values.js";
 
 export const CONFLICT = 409;
 export const END = '{"type":"end"}';
@@ -284,11 +286,13 @@ export class Loader {
         return text;
     }
 
-    #loadField({ name, value }) {
+    #loadField({ name, value: json }) {
         this.#checkName(name, false);
-        at(name, () =>
-            this.#add(layout.FIELD + bytesOf(name), this.#textOf(name, readForeign(value))),
-        );
+        at(name, () => {
+            const value = readForeign(json);
+            this.#add(layout.FIELD + bytesOf(name), this.#textOf(name, value));
+            if (!this.#isExport) checkField(this.#definition, name, value);
+        });
     }
 
     #loadRow({ table, key: keyJson, value }) {
@@ -302,6 +306,7 @@ export class Loader {
             if (row === undefined) throw new Mismatch("is undefined");
             const rows = this.#isExport ? undefined : this.#tables.get(table);
             fillDefaults(row, rows?.checkStored(writeStored(row), validateStrictly));
+            rows?.checkNew(row);
             this.#add(tablePrefix(table) + rowKey, `${keyText}\n${this.#textOf(table, row)}`);
             for (const index of this.#catalog.indexesOf.get(table) ?? [])
                 index.maintain(this.#store, "", () => index.add(this.#store, rowKey, row));
@@ -358,6 +363,34 @@ export class Loader {
             if (!isUnicode(reply)) throw halfPair();
             this.#put({ admin: "put_key", key, time_us: timeUs, code, hashes, reply, version });
         });
+    }
+}
+
+function checkField({ described }, name, value) {
+    const text = defaultTextOf(own(described, name));
+    if (text !== undefined) checkTypes(readStored(text), value);
+}
+
+/* Throws Mismatch if a loaded export contradicts the types of the definition's defaults. The Loader
+ * cannot check that, because it also gets the exports of data that a migration has just changed. */
+export function checkExportedTypes(store, definition) {
+    const schema = readSchema(store);
+    if (schema.version !== definition.version) return;
+    const catalog = new Catalog(schema);
+    for (const name of definition.fields.values()) {
+        const text = store.get(layout.FIELD + bytesOf(name));
+        if (text) at(name, () => checkField(definition, name, catalog.read(name, text)));
+    }
+    for (const type of definition.tables.values()) {
+        const rows = new Rows(type, { catalog }, false);
+        for (const [, record] of type.declared.size > 0
+            ? store.scan(...rangeOf(type.prefix))
+            : []) {
+            const [key, text] = splitRow(record);
+            at(`${type.storedName}[${key.slice(0, 100)}]`, () =>
+                rows.checkNew(catalog.read(type.storedName, text)),
+            );
+        }
     }
 }
 

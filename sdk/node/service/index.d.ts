@@ -85,6 +85,9 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
      * A record may hold JSON values, and Map, Set, Date, Buffer, bigint, undefined, NaN and
      * Infinity. The keys of a Map and the items of a Set must be primitives. A command that stores
      * anything else fails. An object that is stored in two places becomes two objects.
+     *
+     * A command also fails if it changes a stored value between number, string, boolean and bigint,
+     * or from a finite number to NaN. Only a migration may do that.
      */
     state: () => State;
     /**
@@ -511,8 +514,11 @@ export type Bound<Parts, Values extends readonly unknown[]> = Parts extends read
 
 /** Rows, keys or entries in sorted order. They are read only as you iterate. A loop visits the rows
  * that were selected when it began, except for those that it has since deleted or moved out of the
- * range. */
-export interface View<T> extends Iterable<T> {
+ * range.
+ *
+ * Each loop, and each helper such as `map()` or `toArray()`, starts at the first item. After a call
+ * of `next()`, they continue from there instead, as with the iterator of a Map. */
+export interface View<T> extends IteratorObject<T, undefined> {
     /** The number of items. Counting does not read the items. */
     readonly size: number;
     first(): T | undefined;
@@ -565,12 +571,19 @@ export interface ReadonlyTable<K, Row>
     keys(): View<K>;
     values(): View<Row>;
     entries(): View<[K, Row]>;
+    /** Visits the same rows as a loop over the table. */
+    forEach(visit: (row: Row, key: K, table: this) => void, thisArg?: unknown): void;
+    [Symbol.iterator](): IteratorObject<[K, Row], undefined>;
 }
 
 /** Like a Map, but sorted by key, and with each row in a record of its own. So the cost of a call
  * depends only on the rows that it uses. A command may change a row in place. */
 export interface Table<K, Row> extends ReadonlyTable<K, Row> {
     set(key: K, row: Row): this;
+    /** Returns the row with this key, after inserting `row` if there is none. */
+    getOrInsert(key: K, row: Row): Row;
+    /** As {@link getOrInsert}, but calls `compute` only if the row is missing. */
+    getOrInsertComputed(key: K, compute: (key: K) => Row): Row;
     delete(key: K): boolean;
     clear(): void;
 }
@@ -962,7 +975,9 @@ export interface ReportOptions {
     signal?: AbortSignal;
 }
 
-/** A value in the result of {@link sql}. An integer is a `bigint` only if it is not safe. */
+/** A value in the result of {@link sql}. An integer is a `bigint` only if it is not safe. No stored
+ * number is rounded, so a decimal with more than 15 digits is a string. So is an integer of more
+ * than 64 bits that a function returns, such as `max()` or `json_extract()`. */
 export type SqlValue = null | number | bigint | string | Buffer;
 
 /**

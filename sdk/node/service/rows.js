@@ -15,8 +15,9 @@ import { Journal } from "./journal.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart, splitRow } from "./layout.js";
 import { budgetBytes, keepReachable } from "./reachable.js";
 import { BINARY, REVERSE } from "./store.js";
+import { checkTypes } from "./types.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
-import { atStored, writeStored } from "./values.js";
+import { atStored, stepOf, writeStored } from "./values.js";
 
 export const MISSING = Symbol("there is no such row");
 const UNREAD = Symbol("the row has not been decoded yet");
@@ -55,6 +56,7 @@ class Row {
     wasDeleted = false; // at any time during the command
     wasChanged = false; // #release() has seen a change, and need not look again
     extras; // the fields of the replaced row that this release does not know
+    inserted; // the JSON with which getOrInsert() has created the row
     isListed = false; // the store has the key now
     moved; // for each StoredIndex in which sync() has moved the row: its entry now, if it has one
     notify; // what its setters call; see #poll()
@@ -176,6 +178,21 @@ export class Rows {
         return schema && check(schema, this.#withoutUndeclared(this.#decode(text)));
     }
 
+    /* Throws Mismatch if a new row contradicts the types of the table's `defaults`. */
+    checkNew(storedForm) {
+        for (const [name, fallback] of isPlainObject(storedForm) ? this.type.declared : [])
+            if (fallback !== undefined && Object.hasOwn(storedForm, name))
+                at(stepOf(this.type.renames.get(name) ?? name), () =>
+                    checkTypes(readStored(fallback), storedForm[name]),
+                );
+    }
+
+    /* As assign(), for a row that is missing. Like a default, the value decides its types. */
+    insert(row, value) {
+        this.assign(row, value);
+        row.inserted = at(this.nameOf(row), () => writeStored(value));
+    }
+
     /* MISSING deletes the row. */
     assign(row, value) {
         this.call.checkRunning();
@@ -221,7 +238,11 @@ export class Rows {
     }
 
     #decode(text) {
-        const row = this.call.catalog.read(this.type.storedName, text);
+        return this.#completed(this.call.catalog.read(this.type.storedName, text));
+    }
+
+    /* Adds the defaults to a stored row, and gives it the names in the program. */
+    #completed(row) {
         for (const [name, fallback] of isPlainObject(row) ? this.type.declared : [])
             if (fallback !== undefined && !Object.hasOwn(row, name))
                 row[name] = readStored(fallback);
@@ -354,7 +375,7 @@ export class Rows {
     #isUnchanged(row) {
         if (row.isReplaced || row.wasChanged || row.moved) return false;
         try {
-            row.wasChanged = this.#textOf(row) !== row.stored;
+            row.wasChanged = this.#textOf(row, this.#originalOf(row)) !== row.stored;
             return !row.wasChanged;
         } catch (error) {
             if (error instanceof Mismatch) return false; // the command may still correct the row
@@ -374,18 +395,34 @@ export class Rows {
     #write(row) {
         const { store, catalog } = this.call;
         const { prefix, schema, storedName } = this.type;
-        const text = this.#textOf(row);
+        const original = this.#originalOf(row);
+        const text = this.#textOf(row, original);
         if (text === undefined) {
             if (row.isListed) store.delete(prefix + row.key);
         } else if (text !== row.stored || row.wasDeleted) {
             if (schema && text !== row.stored) this.#validate(row);
             const record = `${row.keyText}\n${text}`;
+            if (text !== row.stored) this.#checkTypes(row, original);
             catalog.checkWrite(storedName, text, row.stored);
             catalog.checkWrite(storedName, row.keyText);
             checkValueSize(record);
             store.put(prefix + row.key, record);
         }
         if (text !== row.stored || row.moved) this.#updateIndexes(row, text);
+    }
+
+    #checkTypes(row, original) {
+        if (row.stored !== undefined) return checkTypes(original(), row.value);
+        if (this.type.declared.size > 0) this.checkNew(this.#storedForm(row));
+        if (row.inserted !== undefined) checkTypes(readStored(row.inserted), row.value);
+    }
+
+    /* Returns a function that decodes the row as it was when the call began, at most once. */
+    #originalOf({ stored }) {
+        const { catalog } = this.call;
+        let value;
+        return () =>
+            (value ??= this.#completed(catalog.readIfPossible(this.type.storedName, stored)));
     }
 
     /* If the row was already invalid, another release has written it, and the command is not to
@@ -409,7 +446,7 @@ export class Rows {
     /* Returns the stored text if the row has not changed. The comparison is with the original as
      * this release would encode it. Otherwise, merely reading an old row would rewrite it, or would
      * fail because of a stricter schema. */
-    #textOf(row) {
+    #textOf(row, original) {
         const { value, stored, isReplaced } = row;
         if (value === UNREAD) return stored;
         if (value === MISSING) return undefined;
@@ -418,8 +455,7 @@ export class Rows {
         const form = this.#storedForm(row);
         if (form !== value) text = writeStored(form);
         if (text === stored || isReplaced) return text;
-        const original = writeStored(rename(this.#decode(stored), this.type.renames));
-        return text === original ? stored : text;
+        return text === writeStored(rename(original(), this.type.renames)) ? stored : text;
     }
 
     #updateIndexes(row, text) {

@@ -6,6 +6,7 @@ import { Rows, checkValueSize } from "./rows.js";
 import { defaultTextOf } from "./schema.js";
 import { ENDED } from "./store.js";
 import { Index, Table } from "./tables.js";
+import { checkTypes } from "./types.js";
 import { at, atStored, readStored, writeStored } from "./values.js";
 
 const LARGE_FIELD_BYTES = 16 << 10;
@@ -112,6 +113,8 @@ export class Call {
             at(name, () => {
                 this.catalog.checkWrite(storedName, text, stored);
                 checkValueSize(text);
+                const oldText = stored ?? this.#storedText(storedName);
+                checkTypes(this.catalog.readIfPossible(storedName, oldText), value);
             });
             if (text.length > Math.max(LARGE_FIELD_BYTES, 2 * (warnedBytes.get(name) ?? 0))) {
                 warnedBytes.set(name, text.length);

@@ -9,7 +9,7 @@
 import { Refused } from "../errors.js";
 import { encodePart, endOf, kindOf } from "./layout.js";
 import { MISSING } from "./rows.js";
-import { Mismatch, at, describe, isPlainObject } from "./values.js";
+import { Mismatch, at, checkFunction, describe, isPlainObject } from "./values.js";
 
 const BAD_CURSOR = 400;
 
@@ -123,17 +123,42 @@ function after(span, cursor) {
     return rest;
 }
 
-class View {
+/* Unlike the iterator of a Map, a view can be read again, unless the program has called next(). */
+class View extends Iterator {
     #span;
     #read;
+    #started; // what next() reads
+
+    /* The inherited helpers, such as map(), would call next(). */
+    static {
+        for (const name of Object.getOwnPropertyNames(Iterator.prototype)) {
+            if (name === "constructor") continue;
+            Object.defineProperty(this.prototype, name, {
+                ...Object.getOwnPropertyDescriptor(Iterator.prototype, name),
+                value(...args) {
+                    return this[Symbol.iterator]()[name](...args);
+                },
+            });
+        }
+    }
 
     constructor(span, read) {
+        super();
         this.#span = span;
         this.#read = read;
     }
 
-    *[Symbol.iterator]() {
+    *#items() {
         for (const [, row] of scan(this.#span)) yield this.#read(row);
+    }
+
+    next() {
+        return (this.#started ??= this.#items()).next();
+    }
+
+    /* Has no return() after a start, so that a `break` does not end the view. */
+    [Symbol.iterator]() {
+        return this.#started ? Iterator.from({ next: () => this.next() }) : this.#items();
     }
 
     get size() {
@@ -141,7 +166,7 @@ class View {
     }
 
     first() {
-        const [item] = this;
+        const [item] = this.#items();
         return item;
     }
 
@@ -293,6 +318,19 @@ export class Table extends Sorted {
         return this;
     }
 
+    getOrInsert(key, value) {
+        return this.getOrInsertComputed(key, () => value);
+    }
+
+    getOrInsertComputed(key, compute) {
+        checkFunction(compute, "getOrInsertComputed");
+        if (!this.has(key)) {
+            const value = compute(key);
+            this.#rows.insert(this.#rows.find(key), value);
+        }
+        return this.get(key);
+    }
+
     delete(key) {
         const row = this.#rows.find(key);
         const existed = row.value !== MISSING;
@@ -316,7 +354,16 @@ export class Table extends Sorted {
         return this.all().entries();
     }
 
+    forEach(visit, thisArg = undefined) {
+        checkFunction(visit, "forEach");
+        for (const [key, row] of this) visit.call(thisArg, row, key, this);
+    }
+
     [Symbol.iterator]() {
         return this.entries()[Symbol.iterator]();
+    }
+
+    get [Symbol.toStringTag]() {
+        return "Table";
     }
 }

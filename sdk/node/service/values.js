@@ -116,6 +116,10 @@ export function describe(value) {
     return name ? `an instance of ${name}` : "an object without a class";
 }
 
+export function checkFunction(run, method) {
+    if (typeof run !== "function") throw new TypeError(`${method}() needs a function`);
+}
+
 /* ---- writing ---- */
 
 const hasLostProperties = () =>

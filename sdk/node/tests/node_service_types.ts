@@ -251,3 +251,25 @@ mail.operator.discard({ state: "any" });
 mail.send({ to: "ada" });
 // @ts-expect-error: the services share their directory
 openAll([Mail, Jobs], { dataDir: { Mail: "mail" } });
+
+service({
+    name: "Counts",
+    state: () => ({ counts: table<string, { n: number }>() }),
+    commands: {
+        count({ word }: { word: string }) {
+            this.counts.getOrInsert(word, { n: 0 }).n++;
+            this.counts.forEach((row, key) => (row.n += key.length));
+            return this.counts.getOrInsertComputed(word, (key) => ({ n: key.length })).n;
+        },
+    },
+    queries: {
+        first(): number[] {
+            // @ts-expect-error: a query cannot insert
+            this.counts.getOrInsert("a", { n: 0 });
+            // @ts-expect-error: a query cannot change a row
+            this.counts.forEach((row) => row.n++);
+            const rows = this.counts.all().gte("a");
+            return rows.map(({ n }) => n).toArray();
+        },
+    },
+});

@@ -234,3 +234,30 @@ def test_a_suggested_command_can_be_pasted(language):
         command = done.err.partition("run: ")[2]
         pasted = proc.run("sh", "-c", f"PATH={env.BUILD}; {command}")
         assert pasted.code == 0 and "alpha" in pasted.out, (command, pasted)
+
+
+COUNTER = """
+import { service, table } from "zmqnet";
+const state = () => ({ total: 0, rows: table({ defaults: { n: 0 } }) });
+export const Old = service({ name: "S", state });
+const migrations = { 2: (data) => void data.fields.set("total", "five") };
+export const New = service({ name: "S", state, migrations });
+"""
+
+
+def test_an_edited_export_keeps_its_types_unless_a_migration_follows(mesh):
+    (mesh.dir / "counter.mjs").write_text(COUNTER)
+
+    def load(name, line, code):
+        fields = {"total": {"type": [{"kind": "unknown"}], "default": 0}}
+        header = {"type": "schema", "format": 1, "version": 1, "fields": fields}
+        lines = header, line, {"type": "end"}
+        (mesh.dir / "in.jsonl").write_text("".join(json.dumps(each) + "\n" for each in lines))
+        return tool(mesh, "import", f"counter.mjs:{name}", "in.jsonl", "--data", "new", code=code)
+
+    row = {"type": "row", "table": "rows", "key": 1, "value": {"n": {"$number": "NaN"}}}
+    field = {"type": "field", "name": "total", "value": "5"}
+    assert "rows[1].n would change from a finite number to NaN" in load("Old", row, 1).err
+    assert "total would change from a number to a string" in load("Old", field, 1).err
+    assert not (mesh.dir / "new").exists()
+    assert "imported S" in load("New", field, 0).err

@@ -60,7 +60,7 @@ test("generated values keep their meaning", () => {
     for (let i = 0; i < 2000; i++) {
         const [json, key, value] = [make.json(3), make.key(), [make.stored(3)]];
         assert.equal(meaning(box.echo({ value: json })), meaning(json));
-        command(box, (s) => s.t.clear());
+        command(box, (s) => ((s.a = null), s.t.clear()));
         command(box, (s) => ((s.a = value), s.t.set(key, value)));
         const copies = look(box, (s) => [s.a, s.t.get(key), ...s.t.keys()]);
         assert.equal(meaning(copies), meaning([value, value, key]));

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { MeshError } from "../errors.js";
 import { servicesIn } from "../service/election.js";
-import { countLines, linesOfWorld } from "../service/exchange.js";
+import { checkExportedTypes, countLines, linesOfWorld } from "../service/exchange.js";
 import { FIELD, TABLE, rangeOf } from "../service/layout.js";
 import { ImportRequests, LineReader } from "../service/loading.js";
 import { start } from "../service/opening.js";
@@ -12,6 +12,7 @@ import { routesTo, startCommand } from "../service/reports.js";
 import { readSchema } from "../service/schema.js";
 import { Sandbox, WorldLoader } from "../service/testing.js";
 import { copyOf, rehearseOn } from "../service/upgrades.js";
+import { Mismatch } from "../service/values.js";
 import { print, progress, say, withCommas } from "./output.js";
 
 function summaryOf(world) {
@@ -25,7 +26,7 @@ function summaryOf(world) {
 
 /* Keeps the `cause`, which is the exception of a migration. */
 function reworded(error, text) {
-    if (!(error instanceof MeshError)) return error;
+    if (!(error instanceof MeshError || error instanceof Mismatch)) return error;
     return Object.assign(new MeshError(text), { cause: error.cause });
 }
 
@@ -80,6 +81,7 @@ async function loadFile(path, definition) {
         const lines = path === "/dev/null" ? [] : linesOf(input);
         for await (const line of progress(lines, "checked {} lines")) loader.add(line);
         world = loader.end();
+        checkExportedTypes(world.store, definition);
         new Sandbox(definition, world);
     } catch (error) {
         throw reworded(error, `${path}: ${error.message}. Nothing was imported`);

@@ -205,6 +205,15 @@ def test_a_replica_refuses_half_of_a_pair_from_any_client(site, language):
         load(site, row_line("\ud83d"))
 
 
+def test_an_import_does_not_change_the_type_of_a_default(site, language):
+    site.run(language, service(value="int", default=0, defaults={"visits": 0}))
+    with fails("line 1: note (must be int|would change from a number to a string)", "Refused"):
+        load(site, {"type": "field", "name": "note", "value": "5"})
+    with fails(r"line 1: rows\[.a.\].visits (must be int|would change from a number)", "Refused"):
+        load(site, row_line(1) | {"value": {"value": 1, "visits": True}})
+    load(site, {"type": "field", "name": "note", "value": None}, row_line(1))
+
+
 def test_the_optional_names_of_a_call_may_be_anything(site, language):
     driver = site.run(language, service())
     names = [f"{n:x}" for n in range(50_000)]

@@ -49,6 +49,7 @@ assert.deepEqual(
 assert.throws(context, /zmqnet\/testing/);
 box.advance(250);
 assert.deepEqual([box.time, command(box, () => context().time)], [new Date(5250), new Date(5250)]);
+command(box, (s) => (s.n = null));
 for (let i = 1; i <= 40; i++) command(box, (s) => (s.n = "x".repeat(1000 * i)));
 
 console.log("the end");
