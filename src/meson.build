@@ -183,13 +183,14 @@ else
 endif
 
 # Only the command links this, so neither libzmqnet nor an extension needs SQLite.
-export_with_sqlite = ['tools/export/database.c', 'tools/export/query.c', 'tools/export/sums.c']
+export_with_sqlite = ['tools/export/database.c', 'tools/export/query.c', 'tools/export/sums.c', 'tools/export/uses.c']
 export_lib = static_library('export',
   'tools/export/backup.c',
   'tools/export/cells.c',
   'tools/export/export.c',
   'tools/export/jsonl.c',
   'tools/export/layout.c',
+  'tools/export/numbers.c',
   'tools/export/span.c',
   'tools/export/tables.c',
   'tools/export/times.c',

@@ -118,7 +118,7 @@ class Ledger:
         self.sales.update(dict(enumerate(sales, len(self.sales))))
 
 
-def test_decimals_and_times_sum_and_sort_as_in_python(caplog):
+def test_decimals_and_times_sum_and_sort_as_in_python():
     draw = random.Random(2)
     sales = [
         Sale(
@@ -140,7 +140,6 @@ def test_decimals_and_times_sum_and_sort_as_in_python(caplog):
         ledger.call(Ledger.add, [Sale(Decimal("0.1234567890123456789"), 1, sales[0].time)])
         exact = rows(ledger, "SELECT decimal_sum(json_extract(_json, '$.price')) FROM sales")
         assert exact == [(str(Context(prec=60).add(total, Decimal("0.1234567890123456789"))),)]
-        assert "sales.price is rounded in 1 row" in caplog.text
 
     sums = "SELECT sum(price), sum(price * quantity), decimal_sum(price) FROM sales"
     [(found, found_revenue, text)] = rows("backup", sums)
@@ -160,6 +159,132 @@ def test_decimals_and_times_sum_and_sort_as_in_python(caplog):
     ]
     below = f"SELECT count(*) FROM sales WHERE price <= {prices[0]} AND price <= ?"
     assert rows("backup", below, prices[0]) == [(sum(p <= prices[0] for p in prices),)]
+
+
+# ---- numbers that neither an INTEGER nor a REAL preserves ----
+
+
+@dataclasses.dataclass
+class Account:
+    balance: Decimal
+    fee: Decimal
+    inside: dict[str, Decimal | int]
+
+
+THIRD = Decimal(1) / 3
+BALANCES = {
+    1: Decimal("10"),
+    -(2**70): Decimal("9.5"),
+    2**63: THIRD,
+    2**63 + 1: Decimal("12345678901234567.89"),
+    2**63 + 2: Decimal("12345678901234567.88"),
+    10**30: Decimal("-1.0000000000000000000001"),
+    20: Decimal("-1"),
+    3: Decimal("1E-350"),
+}
+
+
+@dataclasses.dataclass
+class Bank:
+    total: int = 2**64 + 1
+    accounts: zmqnet.Table[int, Account] = zmqnet.table()
+
+    @zmqnet.command
+    def fill(self) -> None:
+        for key, balance in BALANCES.items():
+            inside = {"id": key, "balance": balance, "n": key % 3}
+            self.accounts[key] = Account(balance, Decimal("0.1"), inside)
+
+
+@pytest.fixture
+def bank():
+    with start(Bank) as service:
+        service.call(Bank.fill)
+        service.client.backup("backup")
+    return "backup"
+
+
+def exact(found):
+    return [tuple(Decimal(str(cell)) for cell in row) for row in found]
+
+
+def test_long_numbers_are_returned_exactly(bank, caplog):
+    expected = sorted(BALANCES.items())
+    found = rows(bank, "SELECT _key, balance FROM accounts ORDER BY _key")
+    assert exact(found) == expected and {type(key) for key, _ in found} == {int}
+    assert (dict(found)[1], dict(found)[2**63]) == (10.0, str(THIRD))
+    nested = "SELECT json_extract(inside, '$.id'), json_extract(inside, '$.balance') FROM accounts"
+    assert exact(rows(bank, nested)) == expected
+    assert exact(rows(bank, "SELECT value FROM _fields WHERE name = 'total'")) == [(2**64 + 1,)]
+    assert exact(rows(bank, "SELECT ?, ?", 2**64 + 1, THIRD)) == [(2**64 + 1, THIRD)]
+    totals = "SELECT min(balance), max(balance), max(_key), sum(_key), sum(fee) FROM accounts"
+    assert exact(rows(bank, totals)) == [
+        (min(BALANCES.values()), max(BALANCES.values()), 10**30, sum(BALANCES), Decimal("0.8"))
+    ]
+    assert not caplog.text
+    query = "SELECT _key, balance FROM accounts WHERE balance = ?"
+    table = proc.run(env.ZMQNET, "sql", "--backup", bank, query, "12345678901234567.89", cwd=".")
+    assert table.out.split()[2:] == [str(2**63 + 1), "12345678901234567.89"]
+
+    zmqnet.export(bank, "bank.db")
+    assert exact(rows_in_file("bank.db", "SELECT _key, balance FROM accounts")) == expected
+    assert exact(rows_in_file("bank.db", nested)) == expected
+    assert rows_in_file("bank.db", "SELECT count(*) FROM _fields") == [(1,)]
+    short = "SELECT balance FROM accounts WHERE _key IN (1, 20) AND balance < 11 ORDER BY balance"
+    assert rows_in_file("bank.db", short) == [(-1.0,), (10.0,)]
+
+
+def test_long_numbers_are_compared_as_numbers(bank):
+    def keys(clauses, *values):
+        return [key for (key,) in rows(bank, f"SELECT _key FROM accounts a {clauses}", *values)]
+
+    def where(test):
+        return sorted(key for key, balance in BALANCES.items() if test(key, balance))
+
+    assert keys("ORDER BY balance") == sorted(BALANCES, key=BALANCES.get)
+    for condition, values, test in [
+        ("balance > 9.6", [], lambda _, b: b > 9.6),
+        ("balance IN (10, -1.00)", [], lambda _, b: b in (10, -1)),
+        ("balance / 4 = 2.5", [], lambda _, b: b == 10),
+        ("? < a.balance", [THIRD], lambda _, b: THIRD < b),
+        ("balance BETWEEN ? AND ?", [0, THIRD], lambda _, b: 0 <= b <= THIRD),
+        ("_key = ?", [2**63 + 1], lambda k, _: k == 2**63 + 1),
+        ("_key >= '9223372036854775809'", [], lambda k, _: k > 2**63),
+        ("_key = (SELECT max(_key) FROM accounts)", [], lambda k, _: k == 10**30),
+        ("fee < ? AND fee * 4 > ?", [THIRD, THIRD], lambda *_: True),
+        ("json_extract(inside, '$.id') = ?", [2**63 + 2], lambda k, _: k == 2**63 + 2),
+        ("json_extract(inside, '$.n') > 1", [], lambda k, _: k % 3 > 1),
+        ("coalesce(balance, 0) + 0 > 1", [], lambda _, b: b > 1),
+        ("coalesce(balance, 0) IS NOT NULL", [], lambda *_: True),
+    ]:
+        assert keys(f"WHERE {condition} ORDER BY 1", *values) == where(test), condition
+    short = "WHERE _key IN (1, 20) GROUP BY _key HAVING sum(balance) < 11 ORDER BY sum(balance)"
+    assert keys(short) == [20, 1]
+
+
+def test_a_query_fails_instead_of_rounding_or_comparing_text(bank):
+    for query in [
+        "SELECT 1 FROM accounts GROUP BY fee HAVING max(balance) > 5",
+        "SELECT max(a.balance) AS most FROM accounts a GROUP BY _key ORDER BY most",
+        'SELECT fee, min("Balance") FROM accounts GROUP BY _key ORDER BY 2 DESC',
+        "SELECT sum(balance) FROM accounts GROUP BY _key ORDER BY 1",
+        "SELECT 1 FROM accounts WHERE 5 < (coalesce(balance, 0))",
+        "SELECT 1 FROM accounts WHERE ifnull(balance, 0) = 10",
+        "SELECT 1 FROM accounts ORDER BY CASE WHEN fee THEN balance END",
+        "SELECT max(balance, 5) FROM accounts",
+        "SELECT 1 FROM (SELECT balance b FROM accounts) WHERE ifnull(b, 0) BETWEEN 1 AND 2",
+        "SELECT lag(balance) OVER (ORDER BY _key) > 5 FROM accounts",
+        "SELECT (SELECT balance FROM accounts) > 5",
+        "SELECT balance FROM accounts UNION SELECT 5 ORDER BY 1",
+        "WITH m(x) AS (SELECT max(balance) FROM accounts) SELECT x > 5 FROM m",
+        "SELECT 1 FROM accounts WHERE json_extract(inside, '$.balance') < 1",
+        "SELECT max(value) FROM accounts, json_each(inside)",
+        "SELECT 1 FROM _fields WHERE value < 1e30",
+        "SELECT 1 FROM accounts WHERE _key = 9223372036854775809",
+        "SELECT json_extract(_json, '$.inside.id') FROM accounts",
+    ]:
+        with pytest.raises(zmqnet.Error, match="more than 15 digits"):
+            pytest.fail(f"{query} returns {rows(bank, query)}")
 
 
 # ---- types, defaults and names ----
@@ -193,7 +318,7 @@ NOON = dt.datetime(2030, 1, 1, 12, tzinfo=zone(hours=2))
 CELLS = {
     "flag": (bool, True, 1),
     "lowest": (int, -(2**63), -(2**63)),
-    "huge": (int, 2**70 + 1, 2.0**70),
+    "huge": (int, 2**70 + 1, 2**70 + 1),
     "third": (float, 1 / 3, 1 / 3),
     "infinite": (float, float("-inf"), float("-inf")),
     "nan": (Decimal, Decimal("NaN"), "NaN"),
@@ -253,7 +378,7 @@ def test_every_type_has_a_column_and_its_exact_json(caplog):
     [row] = zmqnet.sql("backup", "SELECT * FROM cells")
     assert {name: repr(row[name]) for name in CELLS} == {n: repr(c[2]) for n, c in CELLS.items()}
     assert (row["_key1"], row["_key2"]) == ("2030-01-01 10:00:00", b"\0")
-    assert json.loads(row["_json"])["huge"] == 2**70 + 1 and "cells.huge is rounded" in caplog.text
+    assert json.loads(row["_json"])["huge"] == 2**70 + 1 and "rounded" not in caplog.text
     assert rows("backup", "SELECT detail FROM payments") == [("1.50",), (1.5,)]
     assert rows("backup", "SELECT _key, _value FROM rates") == [(10, 0.19)]
     assert rows("backup", "SELECT _key_json, _value FROM anything") == [

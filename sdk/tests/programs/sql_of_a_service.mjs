@@ -14,6 +14,7 @@ const Store = service({
         odd: table(),
         wide: table(),
         empty: table(),
+        ids: table(),
     }),
     commands: {
         fill() {
@@ -28,6 +29,8 @@ const Store = service({
                 token: Buffer.of(251, 255),
                 more: new Map([[1, [new Set([7n]), new Date(0), undefined]]]),
             });
+            for (const id of [2n ** 64n + 1n, 2n ** 53n + 1n, 7n, -(2n ** 64n)])
+                this.ids.set(id, { inside: [id] });
             this.odd.set(["a", 1], 2 ** 60);
             this.odd.set(["a", 2], new Date(8.64e15));
             this.odd.set("escaped", { $date: 1 });
@@ -108,6 +111,16 @@ assert.deepEqual(
     Object.entries(JSON.parse('{"__proto__":1,"a":2,"A_2":3,"_json_2":4,"\\"?":5}')),
 );
 assert.deepEqual(await rows("SELECT f498, json_extract(_json, '$.f599') FROM wide"), [[498, 599]]);
+assert.deepEqual(
+    await rows("SELECT _key, json_extract(inside, '$[0]') FROM ids WHERE _key > ? ORDER BY 1", [
+        -(2n ** 64n),
+    ]),
+    [
+        [7, 7],
+        [2n ** 53n + 1n, 2n ** 53n + 1n],
+        [2n ** 64n + 1n, "18446744073709551617"],
+    ],
+);
 assert.deepEqual(await rows("SELECT count(_key) FROM empty"), [[0]]);
 assert.deepEqual(await rows("SELECT value FROM _fields WHERE name = 'note'"), [
     ['{"at":"1970-01-01 00:00:00"}'],

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/export/cells.h"
 
-#include <errno.h>
-#include <math.h>
 #include <sodium.h>
 #include <stdlib.h>
 
@@ -20,20 +18,6 @@ static struct zn_span text_from(const struct zn_text *text, size_t start)
 
 /* ---- numbers ---- */
 
-static size_t count_significant_digits(struct zn_span number)
-{
-    size_t digits_n = 0; /* from the first digit other than 0 */
-    size_t significant_n = 0;
-    for (size_t i = 0; i < number.n && number.at[i] != 'e' && number.at[i] != 'E'; i++) {
-        if (number.at[i] < '0' || (number.at[i] == '0' && digits_n == 0))
-            continue;
-        digits_n++;
-        if (number.at[i] != '0')
-            significant_n = digits_n;
-    }
-    return significant_n;
-}
-
 /* Appends a numeric value as a JSON number. Returns false, and appends nothing, if it is no number.
  * That includes NaN, which SQLite would store as NULL. */
 static bool put_number(struct zn_value value, struct zn_text *out)
@@ -43,31 +27,40 @@ static bool put_number(struct zn_value value, struct zn_text *out)
     if (zn_span_is_number(value.text))
         put(out, value.text);
     else if (zn_span_is(value.text, "Infinity"))
-        put(out, zn_span_of("9e999"));
+        put(out, zn_span_of(ZN_INFINITY));
     else if (zn_span_is(value.text, "-Infinity"))
-        put(out, zn_span_of("-9e999"));
+        put(out, zn_span_of("-" ZN_INFINITY));
     else
         return false;
     return true;
 }
 
-/* `number` is from put_number(), and ends with a NUL. */
-static struct zn_cell cell_of_number(struct zn_value value, struct zn_span number)
+/* As put_number(). A whole decimal gets a fraction, because SQLite would otherwise divide its text
+ * as an integer. */
+static bool put_digits(struct zn_value value, struct zn_text *out)
 {
-    char *end;
-    errno = 0;
-    if (value.kind == ZN_KIND_INTEGER) {
-        int64_t integer = strtoll(number.at, &end, 10);
+    size_t start = out->n;
+    if (!put_number(value, out))
+        return false;
+    const struct zn_span number = text_from(out, start);
+    if (value.kind != ZN_KIND_INTEGER && !strpbrk(number.at, ".eE") &&
+        (zn_number_fits_integer(number) || zn_number_fits_double(number)))
+        put(out, zn_span_of(".0"));
+    return true;
+}
+
+/* `number` is from put_digits(), and ends with a NUL. */
+static struct zn_cell cell_of_number(enum zn_kind kind, struct zn_span number)
+{
+    if (kind == ZN_KIND_INTEGER && zn_number_fits_integer(number)) {
+        int64_t integer = strtoll(number.at, NULL, 10);
         bool is_safe = -SAFE_INTEGER_MAX <= integer && integer <= SAFE_INTEGER_MAX;
-        if (errno == 0 && *end == '\0')
-            return (struct zn_cell){is_safe ? ZN_CLASS_INTEGER : ZN_CLASS_WIDE, .integer = integer};
+        return (struct zn_cell){is_safe ? ZN_CLASS_INTEGER : ZN_CLASS_WIDE, .integer = integer};
     }
-    struct zn_cell cell = {ZN_CLASS_REAL, .real = strtod(number.at, NULL)};
-    if (value.kind == ZN_KIND_FLOAT || value.text.at[value.text.n - 1] == 'y') /* Infinity */
-        return cell;
-    size_t digits_n = count_significant_digits(number);
-    cell.is_inexact = digits_n > ZN_DOUBLE_DIGITS || (digits_n > 0 && !isnormal(cell.real));
-    return cell;
+    bool is_real =
+        kind == ZN_KIND_FLOAT || (kind != ZN_KIND_INTEGER && zn_number_fits_double(number));
+    return (struct zn_cell){is_real ? ZN_CLASS_REAL : ZN_CLASS_LONG,
+                            .real = strtod(number.at, NULL), .bytes = number, .is_in_buffer = true};
 }
 
 /* A fast path for the most common numbers. */
@@ -126,7 +119,18 @@ static bool put_bytes(struct zn_value value, struct zn_text *out)
 
 /* ---- nested values, as plain JSON for the JSON functions of SQLite ---- */
 
-static void put_json(struct zn_value value, struct zn_text *out, bool *is_inexact);
+uint64_t zn_cell_member_bits(struct zn_span name)
+{
+    uint32_t hash = 2166136261; /* FNV-1a */
+    for (size_t i = 0; i < name.n; i++)
+        hash = (hash ^ (uint8_t)name.at[i]) * 16777619;
+    /* A path may spell a name with an escape in another way, so such a name matches every path. */
+    if (memchr(name.at, '\\', name.n))
+        return UINT64_MAX;
+    return UINT64_C(1) << (hash % 64) | UINT64_C(1) << (hash >> 26);
+}
+
+static void put_json(struct zn_value value, struct zn_text *out, struct zn_cell *cell);
 
 static void put_quoted(struct zn_value value, struct zn_text *out, bool *is_inexact)
 {
@@ -147,7 +151,7 @@ static void put_name(struct zn_value key, struct zn_text *out, bool *is_inexact)
         put_quoted(key, out, is_inexact);
 }
 
-static void put_container(struct zn_value value, struct zn_text *out, bool *is_inexact)
+static void put_container(struct zn_value value, struct zn_text *out, struct zn_cell *cell)
 {
     bool is_list = value.kind == ZN_KIND_LIST;
     struct zn_walk walk = zn_walk_begin(value);
@@ -155,38 +159,46 @@ static void put_container(struct zn_value value, struct zn_text *out, bool *is_i
     for (size_t i = 0; !out->failed && zn_walk_next(&walk); i++) {
         zn_text_bytes(out, ",", i > 0);
         if (!is_list) {
-            put_name(walk.key, out, is_inexact);
+            put_name(walk.key, out, &cell->is_inexact);
             zn_text_bytes(out, ":", 1);
         }
-        put_json(walk.item, out, is_inexact);
+        bool had_long = cell->has_long_inside;
+        cell->has_long_inside = false;
+        put_json(walk.item, out, cell);
+        if (cell->has_long_inside && !is_list)
+            cell->long_members |= zn_cell_member_bits(walk.key.text);
+        cell->has_long_inside |= had_long;
         out->failed |= out->n > ZN_EXPORT_NESTED_MAX;
     }
     zn_text_bytes(out, is_list ? "]" : "}", 1);
 }
 
-/* A whole decimal gets a fraction, because SQLite would otherwise divide it as an integer. */
-static bool put_json_number(struct zn_value value, struct zn_text *out, bool *is_inexact)
+/* A long number becomes a string, because json_extract() would round it. */
+static bool put_json_number(struct zn_value value, struct zn_text *out, struct zn_cell *cell)
 {
     size_t start = out->n;
-    if (!put_number(value, out))
+    if (!put_digits(value, out))
         return false;
-    const struct zn_span number = text_from(out, start);
-    *is_inexact |= cell_of_number(value, number).is_inexact;
-    if (value.kind != ZN_KIND_INTEGER && !strpbrk(number.at, ".eE"))
-        put(out, zn_span_of(".0"));
+    if (cell_of_number(value.kind, text_from(out, start)).class != ZN_CLASS_LONG)
+        return true;
+    cell->has_long_inside = true;
+    out->n = start;
+    zn_text_bytes(out, "\"", 1);
+    put_digits(value, out);
+    zn_text_bytes(out, "\"", 1);
     return true;
 }
 
-static void put_json(struct zn_value value, struct zn_text *out, bool *is_inexact)
+static void put_json(struct zn_value value, struct zn_text *out, struct zn_cell *cell)
 {
     if (value.kind >= ZN_KIND_LIST)
-        put_container(value, out, is_inexact);
+        put_container(value, out, cell);
     else if (value.kind == ZN_KIND_NULL)
         put(out, zn_span_of("null"));
     else if (value.kind == ZN_KIND_BOOLEAN)
         put(out, value.text);
-    else if (!is_numeric(value.kind) || !put_json_number(value, out, is_inexact))
-        put_quoted(value, out, is_inexact);
+    else if (!is_numeric(value.kind) || !put_json_number(value, out, cell))
+        put_quoted(value, out, &cell->is_inexact);
 }
 
 /* ---- cells ---- */
@@ -203,11 +215,11 @@ struct zn_cell zn_cell_of(const struct zn_value *value, struct zn_text *buffer)
         return (struct zn_cell){ZN_CLASS_INTEGER, .integer = cell.integer};
     if (value->kind == ZN_KIND_STRING && !memchr(value->text.at, '\\', value->text.n))
         return (struct zn_cell){ZN_CLASS_TEXT, .bytes = value->text};
-    if (is_numeric(value->kind) && put_number(*value, buffer))
-        return cell_of_number(*value, text_from(buffer, 0));
+    if (is_numeric(value->kind) && put_digits(*value, buffer))
+        return cell_of_number(value->kind, text_from(buffer, 0));
 
     if (value->kind >= ZN_KIND_LIST)
-        put_container(*value, buffer, &cell.is_inexact);
+        put_container(*value, buffer, &cell);
     else if (value->kind == ZN_KIND_BYTES && put_bytes(*value, buffer))
         cell.class = ZN_CLASS_BLOB;
     else if (!put_time(*value, buffer, &cell.is_inexact))

@@ -75,6 +75,7 @@ int zn_database_bind(sqlite3_stmt *statement, int parameter, const struct zn_cel
     case ZN_CLASS_INTEGER:
     case ZN_CLASS_WIDE: return sqlite3_bind_int64(statement, parameter, cell->integer);
     case ZN_CLASS_REAL: return sqlite3_bind_double(statement, parameter, cell->real);
+    case ZN_CLASS_LONG:
     case ZN_CLASS_TEXT:
         return sqlite3_bind_text64(statement, parameter, bytes.at, bytes.n, lifetime, SQLITE_UTF8);
     case ZN_CLASS_BLOB:
@@ -134,11 +135,20 @@ static void put_identifier(struct zn_text *sql, const char *name)
     zn_text_bytes(sql, "\"", 1);
 }
 
+/* All numbers of such a column are text, because a collation orders only text. */
+static bool is_collated(const struct zn_database *db, const struct zn_column *column)
+{
+    return !db->shown && zn_column_is_long(column);
+}
+
 /* SQLite converts values to the declared type, so a column with mixed values gets no type. Integers
  * among floats become floats, because SQLite would otherwise divide them as integers. */
-static const char *declared_type(unsigned classes)
+static const char *declared_type(const struct zn_database *db, const struct zn_column *column)
 {
+    const unsigned classes = column->classes;
     const unsigned integers = ZN_CLASS_INTEGER | ZN_CLASS_WIDE;
+    if (is_collated(db, column))
+        return " " ZN_LONG_TYPE " COLLATE " ZN_LONG_COLLATION;
     if (classes == ZN_CLASS_TEXT)
         return " TEXT";
     if (classes == ZN_CLASS_BLOB)
@@ -151,17 +161,33 @@ static const char *declared_type(unsigned classes)
 static void create_table(struct zn_database *db, const struct zn_table *table)
 {
     struct zn_text sql = {0};
-    zn_text_add(&sql, "CREATE TABLE ");
+    zn_text_add(&sql, "DROP TABLE IF EXISTS ");
+    put_identifier(&sql, table->name);
+    zn_text_add(&sql, "; CREATE TABLE ");
     put_identifier(&sql, table->name);
     zn_text_add(&sql, " (");
     for (size_t i = 0; i < table->columns_n; i++) {
         put_identifier(&sql, table->columns[i].name);
-        zn_text_printf(&sql, "%s, ", declared_type(table->columns[i].classes));
+        zn_text_printf(&sql, "%s, ", declared_type(db, &table->columns[i]));
     }
     zn_text_add(&sql, ZN_COLUMN_KEY_JSON " TEXT, " ZN_COLUMN_JSON " TEXT)");
     if (zn_export_check(db->x, &sql))
         execute(db, sql.bytes);
     zn_text_free(&sql);
+}
+
+/* Replaces the tables if they exist. */
+static void create_tables(struct zn_database *db)
+{
+    for (size_t i = 0; i < db->tables.layout.stored_n && !db->x->has_failed; i++)
+        if (db->tables.at[i].exists)
+            create_table(db, &db->tables.at[i]);
+}
+
+static int collate_numbers(void *, int a_bytes, const void *a, int b_bytes, const void *b)
+{
+    return zn_number_compare((struct zn_span){a, (size_t)a_bytes},
+                             (struct zn_span){b, (size_t)b_bytes});
 }
 
 /* SQLite would resolve a path in /proc/self/fd by itself. It would then refuse a result of more
@@ -201,12 +227,13 @@ void zn_database_open(struct zn_database *db, struct zn_export *x, const char *p
     sqlite3_temp_directory = sqlite3_mprintf("%s", x->directory);
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX;
     zn_database_check(db, sqlite3_open_v2(path ? path : "", &db->sqlite, flags, VFS_NAME));
+    if (!x->has_failed)
+        zn_database_check(db, sqlite3_create_collation(db->sqlite, ZN_LONG_COLLATION, SQLITE_UTF8,
+                                                       nullptr, collate_numbers));
     execute(db, setup);
     execute(db, "BEGIN");
     execute(db, db->has_schema ? create_built_in : CREATE_RECORDS);
-    for (size_t i = 0; i < db->tables.layout.stored_n && !x->has_failed; i++)
-        if (db->tables.at[i].exists)
-            create_table(db, &db->tables.at[i]);
+    create_tables(db);
 }
 
 void zn_database_close(struct zn_database *db)
@@ -240,7 +267,12 @@ static void on_cell(const struct zn_table *table, size_t column, const struct zn
     struct zn_database *db = arg;
     if (db->inserted != table)
         select_table(db, table);
-    bind_cell(db, db->insert, column, cell);
+    /* SQLite would convert a REAL to text with only 15 digits. */
+    if (cell->class == ZN_CLASS_REAL && is_collated(db, &table->columns[column]))
+        bind_cell(db, db->insert, column,
+                  &(struct zn_cell){ZN_CLASS_LONG, .bytes = cell->bytes, .is_in_buffer = true});
+    else
+        bind_cell(db, db->insert, column, cell);
 }
 
 static void on_row(const struct zn_table *table, struct zn_span key, struct zn_span json, void *arg)
@@ -260,11 +292,22 @@ static void on_field(const struct zn_table *field, struct zn_span json, const st
     insert_cells(db, db->insert_field, cells, sizeof cells / sizeof *cells);
 }
 
+static void begin_pass(struct zn_database *db)
+{
+    zn_export_begin_pass(db->x, db->shown ? "exported" : "copied",
+                         db->has_schema ? ZN_LAYOUT_DATA : NULL);
+}
+
 static void fill_tables(struct zn_database *db)
 {
     const struct zn_tables_visitor visitor = {on_field, on_cell, on_row, db};
     db->insert_field = prepare(db, "INSERT INTO " ZN_TABLE_FIELDS " VALUES (?, ?, ?)");
-    zn_tables_visit(db->x, &db->tables, &visitor);
+    while (!zn_tables_visit(db->x, &db->tables, &visitor)) {
+        db->inserted = nullptr;
+        execute(db, "DELETE FROM " ZN_TABLE_FIELDS);
+        create_tables(db);
+        begin_pass(db);
+    }
     sqlite3_finalize(db->insert);
     sqlite3_finalize(db->insert_field);
 }
@@ -340,8 +383,7 @@ void zn_database_fill(struct zn_database *db)
 {
     if (db->x->has_failed)
         return;
-    zn_export_begin_pass(db->x, db->shown ? "exported" : "copied",
-                         db->has_schema ? ZN_LAYOUT_DATA : NULL);
+    begin_pass(db);
     if (db->has_schema) {
         fill_tables(db);
         fill_work(db);
@@ -352,11 +394,23 @@ void zn_database_fill(struct zn_database *db)
     execute(db, "COMMIT");
 }
 
+static void warn_about_long_numbers(struct zn_export *x, const struct zn_table *table)
+{
+    for (size_t i = 0; i < table->columns_n; i++)
+        if (table->columns[i].classes & ZN_CLASS_LONG)
+            zn_export_warn(x,
+                           "%s.%s has numbers with more than %d digits, which are stored as text. "
+                           "To compare or sort the column in the file, add 0 to it",
+                           table->name, table->columns[i].name, ZN_DOUBLE_DIGITS);
+}
+
 void zn_export_sqlite(struct zn_export *x, const char *path, const char *shown)
 {
     struct zn_database db;
     zn_database_open(&db, x, path, shown);
     zn_database_fill(&db);
+    for (size_t i = 0; i < db.tables.layout.stored_n && !x->has_failed; i++)
+        warn_about_long_numbers(x, &db.tables.at[i]);
     zn_database_close(&db);
 }
 

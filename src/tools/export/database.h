@@ -7,6 +7,12 @@
 
 #include "tools/export/tables.h"
 
+/* The declared type of a column of long numbers, which gives it TEXT affinity, and its collation.
+ * Only the temporary database of a query has such columns, because other programs lack the
+ * collation, and could not even VACUUM the file. In a file, only the long numbers are text. */
+#define ZN_LONG_TYPE "NUMBER TEXT"
+#define ZN_LONG_COLLATION "zmqnet_number"
+
 struct zn_database {
     struct zn_export *x;
     sqlite3 *sqlite;

@@ -6,11 +6,13 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   query.c      runs a read-only query on a temporary database, and prints the result
+ *   uses.c       finds where a query would compare long numbers as text
  *   sums.c       sum() and decimal_sum(), which add in decimal
  *   database.c   creates and fills the tables of SQLite
  *   jsonl.c      writes JSON Lines
  *   tables.c     which tables and columns a service gets, and their names
  *   cells.c      the value that SQLite stores for a stored value
+ *   numbers.c    numbers as text, and which of them are too long for SQLite
  *   values.c     the stored types, and what stored JSON means under its type
  *   layout.c     the records of a service in Python or Node.js. No other file knows their format
  *   times.c      times and durations
@@ -18,7 +20,7 @@
  *   export.c     failures, warnings, progress and memory
  *   backup.c     opens the records of a backup file
  *
- * The first three files need SQLite. Without SQLite, tools/cli/sqlite_absent.c replaces them.
+ * The first four files need SQLite. Without SQLite, tools/cli/sqlite_absent.c replaces them.
  */
 #ifndef ZN_TOOLS_EXPORT_EXPORT_H
 #define ZN_TOOLS_EXPORT_EXPORT_H

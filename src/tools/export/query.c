@@ -7,11 +7,56 @@
 
 #include "tools/export/database.h"
 #include "tools/export/sums.h"
+#include "tools/export/uses.h"
 
 #define CHUNK_BYTES (64u << 10) /* the first chunk of a table decides the widths of its columns */
 #define PADDED_WIDTH_MAX 60     /* a longer cell does not widen its column */
 #define LIST_HINT                                                                                  \
     "to list the tables and their columns, run the query: SELECT sql FROM sqlite_master"
+
+/* What the query does with long numbers. */
+struct analysis {
+    const struct zn_tables *tables;
+    struct zn_uses uses;
+};
+
+/* ---- the columns that the query reads ---- */
+
+static enum zn_form form_of(const struct zn_column *column)
+{
+    if (zn_column_is_long(column))
+        return ZN_FORM_COLLATED;
+    if (column->has_long_inside || (column->classes & ZN_CLASS_LONG))
+        return ZN_FORM_MIXED;
+    bool is_integer = (column->classes & ~(unsigned)(ZN_CLASS_INTEGER | ZN_CLASS_WIDE)) == 0;
+    bool is_real = (column->classes & ~(unsigned)(ZN_CLASS_INTEGER | ZN_CLASS_REAL)) == 0;
+    return is_integer || is_real ? ZN_FORM_NUMERIC : ZN_FORM_UNKNOWN;
+}
+
+static void note_read(struct analysis *analysis, const char *table_name, const char *name)
+{
+    const struct zn_tables *tables = analysis->tables;
+    struct zn_uses *uses = &analysis->uses;
+    bool is_raw = strcmp(name, ZN_COLUMN_JSON) == 0 || strcmp(name, ZN_COLUMN_KEY_JSON) == 0;
+    if (strcmp(table_name, ZN_TABLE_WORK) == 0 || strcmp(table_name, ZN_TABLE_OUTCOMES) == 0)
+        uses->reads_raw_json |= strcmp(name, "args") == 0 || strcmp(name, "reply") == 0;
+    if (strcmp(table_name, ZN_TABLE_FIELDS) == 0 && tables->has_long_field) {
+        uses->reads_raw_json |= is_raw;
+        if (strcmp(name, "value") == 0)
+            zn_uses_add_column(uses, name, ZN_FORM_MIXED);
+    }
+    for (size_t i = 0; i < tables->layout.stored_n; i++) {
+        const struct zn_table *table = &tables->at[i];
+        if (!table->exists || strcmp(table->name, table_name) != 0)
+            continue;
+        for (size_t k = 0; k < table->columns_n; k++) {
+            enum zn_form form = form_of(&table->columns[k]);
+            uses->reads_raw_json |= is_raw && form >= ZN_FORM_COLLATED && !table->stored->is_tagged;
+            if (strcmp(table->columns[k].name, name) == 0)
+                zn_uses_add_column(uses, name, form);
+        }
+    }
+}
 
 /* ---- only reading is allowed ---- */
 
@@ -23,9 +68,10 @@ static bool is_one_of(const char *name, const char *one, const char *other)
 static int authorize(void *arg, int action, const char *first, const char *second,
                      const char *database, const char *trigger)
 {
-    (void)arg;
     (void)database;
     (void)trigger;
+    if (arg && action == SQLITE_READ && first && second)
+        note_read(arg, first, second);
     bool is_allowed =
         action == SQLITE_SELECT || action == SQLITE_READ || action == SQLITE_RECURSIVE;
     if (action == SQLITE_FUNCTION)
@@ -58,31 +104,20 @@ static bool check_query(struct zn_database *db, int rc)
     return zn_database_check(db, rc);
 }
 
-static void bind_values(struct zn_database *db, sqlite3_stmt *statement,
-                        const struct zn_query *query)
+static void check_values_n(struct zn_export *x, sqlite3_stmt *statement,
+                           const struct zn_query *query)
 {
-    const struct zn_type plain = {0};
-    struct zn_text buffer = {0};
     int wanted_n = sqlite3_bind_parameter_count(statement);
     if (wanted_n != query->values_n)
-        zn_export_fail(db->x, ZN_PROBLEM_USAGE, "give one value for each ?, and quote the query",
+        zn_export_fail(x, ZN_PROBLEM_USAGE, "give one value for each ?, and quote the query",
                        "the query has %d parameter%s, but the number of values is %d", wanted_n,
                        zn_text_s((uint64_t)wanted_n), query->values_n);
-    for (int i = 0; i < query->values_n && !db->x->has_failed; i++) {
-        const struct zn_span text = query->values[i];
-        struct zn_cell cell = {ZN_CLASS_TEXT, .bytes = text};
-        if (zn_span_is_json(text)) {
-            const struct zn_value value = zn_value_of(text, &plain, !zn_span_is_number(text));
-            cell = zn_cell_of(&value, &buffer);
-        }
-        if (zn_export_check(db->x, &buffer))
-            check_query(db, zn_database_bind(statement, i + 1, &cell));
-    }
-    zn_text_free(&buffer);
 }
 
-/* Leaves the authorizer in place. The caller finalizes the result, which may be NULL. */
-static sqlite3_stmt *prepare(struct zn_database *db, const struct zn_query *query)
+/* Leaves the authorizer in place. The caller finalizes the result, which may be NULL. `analysis`
+ * may be null. */
+static sqlite3_stmt *prepare(struct zn_database *db, const struct zn_query *query,
+                             struct analysis *analysis)
 {
     struct zn_export *x = db->x;
     sqlite3_stmt *statement = NULL;
@@ -90,7 +125,7 @@ static sqlite3_stmt *prepare(struct zn_database *db, const struct zn_query *quer
     const char *rest;
     if (x->has_failed)
         return NULL;
-    sqlite3_set_authorizer(db->sqlite, authorize, NULL);
+    sqlite3_set_authorizer(db->sqlite, authorize, analysis);
     int rc = sqlite3_prepare_v2(db->sqlite, query->sql, -1, &statement, &rest);
     if (rc == SQLITE_ERROR)
         zn_export_fail(x, ZN_PROBLEM_USAGE, LIST_HINT, "the query is invalid: %s",
@@ -104,9 +139,53 @@ static sqlite3_stmt *prepare(struct zn_database *db, const struct zn_query *quer
     else if (!sqlite3_stmt_readonly(statement))
         refuse_write(x);
     else
-        bind_values(db, statement, query);
+        check_values_n(x, statement, query);
     sqlite3_finalize(second);
     return statement;
+}
+
+/* ---- parameters ---- */
+
+static struct zn_cell cell_of_parameter(struct zn_span text, struct zn_text *buffer)
+{
+    static const struct zn_type plain = {};
+    if (!zn_span_is_json(text))
+        return (struct zn_cell){ZN_CLASS_TEXT, .bytes = text};
+    bool is_number = zn_span_is_number(text);
+    struct zn_value value = zn_value_of(text, &plain, !is_number);
+    const struct zn_span decimal = zn_span_member(text, "$decimal");
+    if (zn_span_starts(decimal, '"')) {
+        value.kind = ZN_KIND_DECIMAL;
+        value.text = zn_span_inside(decimal);
+    } else if (is_number && value.kind == ZN_KIND_FLOAT &&
+               zn_number_digits(text) > ZN_DOUBLE_DIGITS_MAX) {
+        value.kind = ZN_KIND_DECIMAL;
+    }
+    return zn_cell_of(&value, buffer);
+}
+
+static bool bind_values(struct zn_database *db, sqlite3_stmt *statement,
+                        const struct zn_query *query, struct zn_uses *uses)
+{
+    struct zn_export *x = db->x;
+    struct zn_text buffer = {};
+    struct zn_long_value *longs = zn_export_alloc(x, (size_t)query->values_n, sizeof *longs);
+    for (int i = 0; i < query->values_n && zn_export_check(x, &buffer); i++) {
+        const struct zn_cell cell = cell_of_parameter(query->values[i], &buffer);
+        longs[i].is_float = cell.class == ZN_CLASS_REAL && !zn_number_fits_double(cell.bytes);
+        longs[i].exists = longs[i].is_float || cell.class == ZN_CLASS_LONG;
+    }
+    if (!x->has_failed)
+        zn_uses_choose_parameters(uses, statement, longs);
+    for (int i = 0; i < query->values_n && !x->has_failed; i++) {
+        struct zn_cell cell = cell_of_parameter(query->values[i], &buffer);
+        if (longs[i].exists)
+            cell.class = longs[i].is_text ? ZN_CLASS_LONG : ZN_CLASS_REAL;
+        if (zn_export_check(x, &buffer))
+            check_query(db, zn_database_bind(statement, i + 1, &cell));
+    }
+    zn_text_free(&buffer);
+    return !x->has_failed;
 }
 
 /* ---- values ---- */
@@ -117,13 +196,13 @@ static void put_real(double real, bool json, struct zn_text *out)
 {
     char text[32];
     if (isinf(real)) {
-        zn_text_printf(out, "%s%s", real < 0 ? "-" : "", json ? "9e999" : "Infinity");
+        zn_text_printf(out, "%s%s", real < 0 ? "-" : "", json ? ZN_INFINITY : "Infinity");
         return;
     }
     int digits = ZN_DOUBLE_DIGITS;
     do
         snprintf(text, sizeof text, "%.*g", digits++, real);
-    while (json && digits <= 17 && strtod(text, NULL) != real);
+    while (json && digits <= ZN_DOUBLE_DIGITS_MAX && strtod(text, NULL) != real);
     zn_text_add(out, text);
     zn_text_add(out, strpbrk(text, ".e") ? "" : ".0");
 }
@@ -145,6 +224,21 @@ static void put_blob(const unsigned char *bytes, size_t n, bool json, struct zn_
     zn_text_add(out, json ? "\"}" : "'");
 }
 
+/* For text in a column of long numbers. Prints an integer, or a decimal that a double preserves, as
+ * any other column would. Returns false for all other text. */
+static bool put_long_column(struct zn_span text, bool json, struct zn_text *out)
+{
+    if (!zn_span_is_number(text))
+        return false;
+    if (!strpbrk(text.at, ".eE"))
+        zn_text_bytes(out, text.at, text.n);
+    else if (zn_number_fits_double(text))
+        put_real(strtod(text.at, nullptr), json, out);
+    else
+        return false;
+    return true;
+}
+
 /* The text contains no tab and no newline. */
 static void put_value(sqlite3_stmt *statement, int column, bool json, struct zn_text *out)
 {
@@ -160,6 +254,10 @@ static void put_value(sqlite3_stmt *statement, int column, bool json, struct zn_
     const void *bytes = type == SQLITE_BLOB ? sqlite3_column_blob(statement, column)
                                             : sqlite3_column_text(statement, column);
     size_t n = (size_t)sqlite3_column_bytes(statement, column);
+    const char *declared = sqlite3_column_decltype(statement, column);
+    bool is_long = type == SQLITE_TEXT && declared && strcmp(declared, ZN_LONG_TYPE) == 0;
+    if (is_long && bytes && put_long_column((struct zn_span){bytes, n}, json, out))
+        return;
     if (type == SQLITE_BLOB)
         put_blob(bytes, n, json, out);
     else if (!bytes)
@@ -251,8 +349,26 @@ static void put_row(struct result *result, sqlite3_stmt *statement)
     zn_text_add(out, json ? "}}\n" : "\n");
 }
 
+/* SQLite reads an integer of more than 64 bits in JSON as a REAL, and stored JSON has those. */
+static bool check_not_rounded(struct zn_export *x, sqlite3_stmt *statement)
+{
+    for (int i = 0; i < sqlite3_column_count(statement); i++) {
+        if (sqlite3_column_type(statement, i) != SQLITE_FLOAT ||
+            sqlite3_column_decltype(statement, i))
+            continue;
+        double real = sqlite3_column_double(statement, i);
+        if (fabs(real) >= 0x1p63)
+            return zn_export_fail(x, ZN_PROBLEM_USAGE,
+                                  "select the value's own column, or the whole JSON",
+                                  "%s may be an integer with more than %d digits, which SQLite has "
+                                  "rounded while reading the stored JSON",
+                                  sqlite3_column_name(statement, i), ZN_DOUBLE_DIGITS);
+    }
+    return true;
+}
+
 static uint64_t print_result(struct zn_database *db, sqlite3_stmt *statement,
-                             const struct zn_query *query)
+                             const struct zn_query *query, bool reads_raw_json)
 {
     struct zn_export *x = db->x;
     struct result result = {query, .columns_n = (size_t)sqlite3_column_count(statement)};
@@ -275,6 +391,8 @@ static uint64_t print_result(struct zn_database *db, sqlite3_stmt *statement,
         int rc = sqlite3_step(statement);
         if (!check_query(db, rc) || rc != SQLITE_ROW)
             break;
+        if (reads_raw_json && !check_not_rounded(x, statement))
+            break;
         put_row(&result, statement);
         rows_n++;
         if (zn_export_check(x, &result.lines) && result.lines.n >= CHUNK_BYTES)
@@ -289,6 +407,7 @@ static uint64_t print_result(struct zn_database *db, sqlite3_stmt *statement,
 uint64_t zn_export_query(struct zn_export *x, const struct zn_query *query)
 {
     struct zn_database db;
+    bool may_sum_be_text = false;
     zn_database_open(&db, x, NULL, NULL);
     if (!x->has_failed) {
         /* VACUUM INTO attaches its file too. */
@@ -296,14 +415,23 @@ uint64_t zn_export_query(struct zn_export *x, const struct zn_query *query)
         sqlite3_db_config(db.sqlite, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL);
         /* Otherwise a misspelt "name" would silently be a string. */
         sqlite3_db_config(db.sqlite, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
-        zn_database_check(&db, zn_sums_register(db.sqlite));
+        zn_database_check(&db, zn_sums_register(db.sqlite, &may_sum_be_text));
         /* Report a mistake in the query before copying the rows, which takes much longer. */
-        sqlite3_finalize(prepare(&db, query));
+        sqlite3_finalize(prepare(&db, query, nullptr));
         sqlite3_set_authorizer(db.sqlite, NULL, NULL);
     }
     zn_database_fill(&db);
-    sqlite3_stmt *statement = prepare(&db, query);
-    uint64_t rows_n = x->has_failed ? 0 : print_result(&db, statement, query);
+    struct analysis analysis = {.tables = &db.tables};
+    struct zn_uses *uses = &analysis.uses;
+    if (!x->has_failed)
+        zn_uses_open(uses, x, query->sql);
+    uses->long_members = db.tables.long_members;
+    sqlite3_stmt *statement = prepare(&db, query, &analysis);
+    uint64_t rows_n = 0;
+    if (!x->has_failed && zn_uses_check(uses) && bind_values(&db, statement, query, uses)) {
+        may_sum_be_text = zn_uses_allow_long_sums(uses);
+        rows_n = print_result(&db, statement, query, uses->reads_raw_json);
+    }
     sqlite3_finalize(statement);
     zn_database_close(&db);
     return rows_n;

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/export/sums.h"
 
-#include <errno.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tools/export/cells.h"
 #include "tools/export/limits.h"
+#include "tools/export/numbers.h"
 
 #define UNITS ZN_SUM_DIGITS_MAX /* the index of the place of 10^0 */
 #define PLACES_N (2 * ZN_SUM_DIGITS_MAX)
@@ -18,6 +17,7 @@
 struct sum {
     int64_t values_n;
     int64_t reals_n;         /* values that are not integers */
+    int64_t longs_n;         /* long numbers */
     int64_t infinities_n[2]; /* positive and negative ones */
     /* The sum of the digits at each place, without carries. A negative number subtracts its
      * digits. */
@@ -100,6 +100,13 @@ static void change(sqlite3_context *context, sqlite3_value *value, int sign)
         refuse(context, number.at ? number.at : "", "it is not a number");
         return;
     }
+    if (type == SQLITE_TEXT && isinf(strtod(number.at, NULL)) && zn_number_fits_double(number)) {
+        sum->infinities_n[*number.at == '-'] += sign;
+        return;
+    }
+    if (type == SQLITE_TEXT && !zn_number_fits_integer(number) &&
+        !(strpbrk(number.at, ".eE") && zn_number_fits_double(number)))
+        sum->longs_n += sign;
     if (type == SQLITE_FLOAT || strpbrk(number.at, ".eE"))
         sum->reals_n += sign;
     if (!add_digits(sum, number.at, sign))
@@ -172,24 +179,29 @@ static void return_number(sqlite3_context *context)
     char text[TEXT_BYTES];
     if (!sum || sum->values_n == 0)
         return;
-    const char *number = write_sum(sum, text);
-    if (sum->reals_n > 0 || sum->infinities_n[0] > 0 || sum->infinities_n[1] > 0) {
-        sqlite3_result_double(context, strtod(number, NULL));
-        return;
-    }
-    errno = 0;
-    long long integer = strtoll(number, NULL, 10);
-    if (errno == 0)
-        sqlite3_result_int64(context, integer);
-    else
+    const struct zn_span number = zn_span_of(write_sum(sum, text));
+    const bool *may_be_text = sqlite3_user_data(context);
+    bool is_finite = sum->infinities_n[0] == 0 && sum->infinities_n[1] == 0;
+    if (!is_finite || (sum->reals_n > 0 && (sum->longs_n == 0 || zn_number_fits_double(number))))
+        sqlite3_result_double(context, strtod(number.at, NULL));
+    else if (sum->reals_n == 0 && zn_number_fits_integer(number))
+        sqlite3_result_int64(context, strtoll(number.at, NULL, 10));
+    else if (sum->longs_n == 0)
         sqlite3_result_error(context, "a sum needs more than 64 bits. Use decimal_sum()", -1);
+    else if (*may_be_text)
+        sqlite3_result_text(context, number.at, -1, SQLITE_TRANSIENT);
+    else
+        sqlite3_result_error(context,
+                             "a sum has more than 15 digits, so it would be compared as text. "
+                             "Compare or sort total(), which rounds, instead of sum()",
+                             -1);
 }
 
-int zn_sums_register(sqlite3 *sqlite)
+int zn_sums_register(sqlite3 *sqlite, bool *may_be_text)
 {
     const int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC;
-    int rc = sqlite3_create_window_function(sqlite, "sum", 1, flags, NULL, add, return_number,
-                                            return_number, subtract, NULL);
+    int rc = sqlite3_create_window_function(sqlite, "sum", 1, flags, may_be_text, add,
+                                            return_number, return_number, subtract, NULL);
     if (rc == SQLITE_OK)
         rc = sqlite3_create_window_function(sqlite, "decimal_sum", 1, flags, NULL, add, return_text,
                                             return_text, subtract, NULL);

@@ -7,14 +7,15 @@
  *   sum()          replaces SQLite's function, and returns an integer or the nearest double
  *   decimal_sum()  returns all digits as text, like the function of that name in the sqlite3 shell
  *
- * Both also accept numbers as text, and then use all of their digits.
+ * Both also accept numbers as text, and then use all of their digits. sum() does not round the sum
+ * of long numbers (numbers.h). It returns that sum as text, or fails.
  */
 #ifndef ZN_TOOLS_EXPORT_SUMS_H
 #define ZN_TOOLS_EXPORT_SUMS_H
 
 #include <sqlite3.h>
 
-/* Returns SQLite's result code. */
-int zn_sums_register(sqlite3 *sqlite);
+/* `may_be_text` is read while a query runs. Returns SQLite's result code. */
+int zn_sums_register(sqlite3 *sqlite, bool *may_be_text);
 
 #endif

@@ -99,6 +99,7 @@ struct pass {
     struct zn_export *x;
     struct zn_tables *tables;
     const struct zn_tables_visitor *visitor; /* NULL while the columns are being inferred */
+    bool *has_changed;                       /* a column has turned out to have long numbers */
 };
 
 static void visit_cell(const struct pass *pass, struct zn_table *table, struct zn_source source,
@@ -112,6 +113,12 @@ static void visit_cell(const struct pass *pass, struct zn_table *table, struct z
         column->classes |= cell.class;
         return;
     }
+    if (cell.class == ZN_CLASS_LONG && !(column->classes & ZN_CLASS_LONG)) {
+        column->classes |= ZN_CLASS_LONG;
+        *pass->has_changed = true;
+    }
+    column->has_long_inside |= cell.has_long_inside;
+    pass->tables->long_members |= cell.long_members;
     column->inexact_n += cell.is_inexact;
     pass->visitor->cell(table, (size_t)(column - table->columns), &cell, pass->visitor->arg);
 }
@@ -149,11 +156,9 @@ static void visit_field(const struct pass *pass, struct zn_table *field, struct 
     const struct zn_value value = zn_value_of(json, &field->type, field->stored->is_tagged);
     if (pass->visitor) {
         const struct zn_cell cell = zn_cell_of(&value, &pass->tables->buffer);
-        if (cell.is_inexact && !field->exists)
-            zn_export_warn(pass->x,
-                           "the value of %s in " ZN_TABLE_FIELDS " is rounded, because SQLite "
-                           "cannot store it. The column " ZN_COLUMN_JSON " has the exact value",
-                           field->stored->name.at);
+        field->is_inexact = cell.is_inexact;
+        pass->tables->has_long_field |= cell.class == ZN_CLASS_LONG || cell.has_long_inside;
+        pass->tables->long_members |= cell.long_members;
         if (zn_export_check(pass->x, &pass->tables->buffer))
             pass->visitor->field(field, json, &cell, pass->visitor->arg);
     } else if (field->stored->is_tagged) {
@@ -200,6 +205,11 @@ static void visit_rows(const struct pass *pass)
 
 static void warn_about_values(struct zn_export *x, const struct zn_table *table)
 {
+    if (table->is_inexact && !table->exists)
+        zn_export_warn(x,
+                       "the value of %s in " ZN_TABLE_FIELDS " is rounded, because SQLite cannot "
+                       "store it. The column " ZN_COLUMN_JSON " has the exact value",
+                       table->stored->name.at);
     if (table->has_omitted)
         zn_export_warn(x,
                        "some fields of %s have no column, because a table gets at most %d columns, "
@@ -215,15 +225,20 @@ static void warn_about_values(struct zn_export *x, const struct zn_table *table)
                            c->source.role == ZN_SOURCE_KEY ? ZN_COLUMN_KEY_JSON : ZN_COLUMN_JSON);
 }
 
-void zn_tables_visit(struct zn_export *x, struct zn_tables *tables,
+bool zn_tables_visit(struct zn_export *x, struct zn_tables *tables,
                      const struct zn_tables_visitor *visitor)
 {
-    const struct pass pass = {x, tables, visitor};
+    bool has_changed = false;
+    const struct pass pass = {x, tables, visitor, &has_changed};
+    x->counts.fields_n = x->counts.rows_n = 0;
+    for (size_t i = 0; i < tables->layout.stored_n && !x->has_failed; i++)
+        for (size_t k = 0; k < tables->at[i].columns_n; k++)
+            tables->at[i].columns[k].inexact_n = 0;
     visit_fields(&pass);
     visit_rows(&pass);
-    for (size_t i = 0; i < tables->layout.stored_n && !x->has_failed; i++)
-        if (tables->at[i].exists)
-            warn_about_values(x, &tables->at[i]);
+    for (size_t i = 0; i < tables->layout.stored_n && !x->has_failed && !has_changed; i++)
+        warn_about_values(x, &tables->at[i]);
+    return !has_changed;
 }
 
 /* ---- names ---- */
@@ -354,7 +369,7 @@ void zn_tables_plan(struct zn_export *x, struct zn_tables *tables)
         has_tags |= table->stored->is_tagged;
     }
     if (has_tags && !x->has_failed) {
-        const struct pass pass = {x, tables, NULL};
+        const struct pass pass = {x, tables, NULL, NULL};
         zn_export_begin_pass(x, "examined", ZN_LAYOUT_FIELDS ZN_LAYOUT_ROWS);
         visit_fields(&pass);
         visit_rows(&pass);

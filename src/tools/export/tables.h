@@ -31,7 +31,14 @@ struct zn_column {
     const char *name;
     unsigned classes;   /* of its values */
     uint64_t inexact_n; /* the number of its cells that are inexact */
+    bool has_long_inside;
 };
+
+/* Whether the column has long numbers, and otherwise only numbers. */
+static inline bool zn_column_is_long(const struct zn_column *column)
+{
+    return (column->classes & (ZN_CLASS_LONG | ZN_CLASS_TEXT | ZN_CLASS_BLOB)) == ZN_CLASS_LONG;
+}
 
 /* There is one for each element of zn_layout.stored. */
 struct zn_table {
@@ -41,6 +48,7 @@ struct zn_table {
     bool is_written;  /* an ordinary field has a record */
     bool is_open;     /* columns may still be added */
     bool has_omitted; /* a member has no column */
+    bool is_inexact;  /* the value of an ordinary field */
     const char *name;
     struct zn_column *columns;
     size_t columns_n, columns_max;
@@ -51,6 +59,8 @@ struct zn_tables {
     struct zn_layout layout;
     struct zn_table *at; /* layout.stored_n elements */
     struct zn_text buffer;
+    uint64_t long_members; /* of all cells */
+    bool has_long_field;   /* an ordinary field is a long number, or contains one */
 };
 
 /* Decides the tables, the columns and their names. `tables` must be zeroed, except for its open
@@ -68,9 +78,13 @@ struct zn_tables_visitor {
     void *arg;
 };
 
-/* Visits all fields and rows, and then warns about inexact and omitted values. */
-void zn_tables_visit(struct zn_export *x, struct zn_tables *tables,
-                     const struct zn_tables_visitor *visitor);
+/* Visits all fields and rows, and then warns about inexact and omitted values.
+ *
+ * A schema does not say which columns have long numbers, and a further pass would slow down every
+ * export. So a visit returns false if it has found such a column. The caller must then create the
+ * tables again, and repeat the visit. */
+[[nodiscard]] bool zn_tables_visit(struct zn_export *x, struct zn_tables *tables,
+                                   const struct zn_tables_visitor *visitor);
 
 /* Makes the names differ in more than the case of ASCII letters, as SQLite requires. The first of
  * several equal names is kept, and the others get a suffix such as _2. */

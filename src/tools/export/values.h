@@ -36,6 +36,7 @@ enum zn_class {
     ZN_CLASS_REAL = 4,
     ZN_CLASS_TEXT = 8,
     ZN_CLASS_BLOB = 16,
+    ZN_CLASS_LONG = 32, /* a long number (numbers.h), which is stored as text */
 };
 
 /* A type has one branch for each member of a union. All zero means plain JSON. */

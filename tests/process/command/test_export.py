@@ -57,13 +57,13 @@ def test_a_service_of_0_4_0_is_exported(here, language):
     backup = f"{language}.backup"
     verdict = here.export("--json", "jobs.db", backup=backup).json
     assert (verdict["log"], verdict["rows"], verdict["idempotency_keys"]) == ("Jobs", 3, 2)
-    assert "jobs.price is rounded in 3 rows" in verdict["warnings"][0]
+    assert "jobs.price has numbers with more than 15 digits" in verdict["warnings"][0]
     database = here.path / "jobs.db"
     assert database.stat().st_mode & 0o777 == 0o600
     assert rows_in_file(database, "PRAGMA integrity_check") == [("ok",)]
     query = "SELECT _key, title, deadline, price, token, tags FROM jobs ORDER BY deadline, title"
     assert rows_in_file(database, query) == [
-        (key, title, f"{year}-01-01 00:00:00", 2.0**70, b"\0\xff", '["a","b"]')
+        (key, title, f"{year}-01-01 00:00:00", str(2**70), b"\0\xff", '["a","b"]')
         for key, title, year in [(3, "milk", 2030), (1, "thé", 2030), (2, "cake", 2032)]
     ]
 

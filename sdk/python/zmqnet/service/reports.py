@@ -48,9 +48,12 @@ def sql(
              in the columns.
     timeout  Seconds for the copy and the query. By default there is no limit.
 
-    A row maps the name of each column to None, an int, a float, a str or bytes. The copy includes
-    every command that was acknowledged before the call. Each call copies all data, so use it for
-    reports, and not for every request. The call blocks, so use asyncio.to_thread() in asyncio.
+    A row maps the name of each column to None, an int, a float, a str or bytes. A decimal with
+    more than 15 digits is a str, because a float would round it.
+
+    The copy includes every command that was acknowledged before the call. Each call copies all
+    data, so use it for reports, and not for every request. The call blocks, so use
+    asyncio.to_thread() in asyncio.
 
     Raises Error with the name "EINVAL" if the query is wrong, and Unknown after a timeout. It can
     also raise NoLeader, NeverSent or another Error."""
@@ -74,8 +77,8 @@ def json_of(value: object) -> Json:
     if isinstance(value, enum.Enum):
         value = value.value
     if isinstance(value, decimal.Decimal):
-        value = float(value)
-    elif isinstance(value, datetime.timedelta):
+        return {"$decimal": str(value)}
+    if isinstance(value, datetime.timedelta):
         value = value.total_seconds()
     if isinstance(value, float) and not math.isfinite(value):
         value = {"$number": json.dumps(value)}
