@@ -147,13 +147,14 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
 }
 
 /** The argument of a migration: exactly what is stored, by the stored names. No default is filled
- * in, and no schema runs. A value is a copy, so a change takes effect only when you store it. */
+ * in, and no schema runs. You can change rows and fields in place until the migration returns. */
 export interface StoredData {
     /** The ordinary fields. A field that was never written is absent. */
     readonly fields: StoredFields;
-    /** A table that does not exist is empty, and writing to it creates it. */
+    /** A table that does not exist is empty. Its name must occur in the data, in the state, or in
+     * a call of `createTable()`, `renameTable()` or `dropTable()` in any migration. */
     table<K extends Key = any, Row = any>(name: string): StoredTable<K, Row>;
-    /** The same as `table(name)`, because a table in Node.js has no type of keys to declare. */
+    /** As `table(name)`, for a table that the data and the state may both lack. */
     createTable<K extends Key = any, Row = any>(name: string): StoredTable<K, Row>;
     /** Does nothing if `from` does not exist.
      * @throws {TypeError} if both tables have rows */
@@ -186,7 +187,8 @@ export interface StoredTable<K, Row> extends Iterable<[K, Row]> {
     values(): Iterable<Row>;
     entries(): Iterable<[K, Row]>;
     /** Replaces each row by what `convert` returns.
-     * @throws {TypeError} if `convert` returns nothing */
+     * @throws {TypeError} if `convert` returns nothing, or changes the row and returns something
+     * else than a row */
     update(convert: (row: Row, key: K) => {} | null): void;
     deleteWhere(test: (row: Row, key: K) => boolean): void;
 }

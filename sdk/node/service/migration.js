@@ -3,20 +3,26 @@
  * What a migration sees: the stored values, by their stored names, and nothing of the definition.
  *
  * A customer may skip any release, and must end with the same data. So a table that does not exist
- * is the same as an empty one, and no default is filled in. No row is kept between two steps of a
- * scan, because a table may be much larger than the heap.
+ * is the same as an empty one, and no default is filled in. A table may be much larger than the
+ * heap, so a row is kept only while the migration can still change it (see loans.js).
  */
+import { types } from "node:util";
 import { checkBody } from "./deferred.js";
 import { TableType, UNKNOWN } from "./declarations.js";
 import { checkName } from "./definition.js";
 import { checkKeys, checkerOf } from "./foreign.js";
 import { FIELD, bytesOf, fromBytes, rangeOf, splitRow, tablePrefix } from "./layout.js";
+import { Loan, Loans, Place, isObject, itemsOf } from "./loans.js";
+import { Names } from "./names.js";
 import { checkKeySize, checkValueSize, encodeKey } from "./rows.js";
 import { isTable } from "./schema.js";
 import { Mismatch, at, findRoundedInteger, halfPair, hasHalfPair, rawMember } from "./values.js";
-import { readStored, show, writeArguments, writeStored } from "./values.js";
+import { checkFunction, readStored, show } from "./values.js";
+import { writeArguments, writeResult, writeStored } from "./values.js";
 
 const WRITES_PER_RELEASE = 64; // so that replaced records take at most 64 MiB
+const ARGUMENTS_KEPT =
+    "was changed after its function had returned. Use update() to change arguments";
 
 function checkStoredName(name, noun) {
     // Python allows more names than a definition does.
@@ -24,16 +30,71 @@ function checkStoredName(name, noun) {
         throw new TypeError(`${show(name)} is not the stored name of a ${noun}`);
 }
 
-function checkFunction(run, method) {
-    if (typeof run !== "function") throw new TypeError(`${method}() needs a function`);
+/* Fails even if there is nothing to convert, so that a test without data finds the mistake. */
+function checkPlainFunction(run, method) {
+    checkFunction(run, method);
+    if (types.isAsyncFunction(run) || types.isGeneratorFunction(run))
+        throw new TypeError(
+            `the function for ${method}() is async or a generator, but a migration cannot wait. ` +
+                "Make it a plain function",
+        );
+}
+
+/* Finds a function that returns something by accident, as `(row) => (row.price *= 100)` does.
+ * `given` is the Loan of its argument, as it was before the call. */
+function checkResult(result, given, noun) {
+    if (result === undefined)
+        throw new TypeError(
+            `the function for update() has returned nothing. It must return the ${noun}. To ` +
+                `delete, use ${noun === "row" ? "deleteWhere" : "discard"}()`,
+        );
+    const { value } = given;
+    if (result === value || !isObject(value)) return;
+    const isAlike = isObject(result) && Array.isArray(result) === Array.isArray(value);
+    if ((!isAlike || [...itemsOf(value)].includes(result)) && given.hasChanged())
+        throw new TypeError(
+            "the function for update() has changed its argument, but has returned " +
+                `${show(result)}. Return the changed ${noun}, or compute the result without ` +
+                "changing the argument",
+        );
+}
+
+/* An iterator does nothing until it is consumed. */
+export const isIterator = (value) => isObject(value) && typeof value.next === "function";
+
+/* A promise or an iterator is truthy, so such a test would delete everything. */
+function isTrue(result) {
+    if (typeof result?.then === "function") result.then(undefined, () => {});
+    else if (!isIterator(result)) return Boolean(result);
+    throw new TypeError("the test has returned a promise or an iterator, but it cannot wait");
+}
+
+function refuseAssignment(_target, name) {
+    throw new TypeError(
+        `an assignment to ${String(name)} would store nothing. Use set(key, value)`,
+    );
+}
+
+/* Makes `fields.total = 1` fail. Outside of strict mode, a frozen object would ignore it. */
+class Unassignable {
+    static {
+        Object.setPrototypeOf(this.prototype, new Proxy({}, { set: refuseAssignment }));
+    }
 }
 
 /* Reads and writes the JSON of one field or table, by the rules of the language that created it. */
 class Codec {
     #check;
+    #unchecked; // the part of the schema, until its keys have been checked
 
     constructor(field) {
         this.#check = field && checkerOf(field);
+        this.#unchecked = field;
+    }
+
+    checkKeys(tableName) {
+        if (this.#unchecked) checkKeys(this.#unchecked, tableName);
+        this.#unchecked = undefined;
     }
 
     read(text) {
@@ -59,6 +120,13 @@ export class Attempt {
     fields;
     tables;
     written; // the present names of the tables in which a row has been stored
+    version; // of the running migration
+    loans = new Loans((place, value, old) => this.#write(place, value, old));
+    names = {
+        table: new Names("table"),
+        field: new Names("field"),
+        function: new Names("function"),
+    };
     #oldTables;
     #used; // the parts of the schema whose tables a migration has asked for
     isConvertingWork = false; // the core then points into a record, which must not be freed
@@ -75,12 +143,16 @@ export class Attempt {
         [this.fields, this.tables] = [new Map(), new Map()];
         for (const [name, field] of Object.entries(described))
             (isTable(field) ? this.tables : this.fields).set(name, field);
+        this.names.field.noteStored(this.fields.keys());
+        this.names.table.noteStored(this.tables.keys());
         this.#oldTables = new Map(this.tables);
         [this.written, this.#used] = [new Set(), new Set()];
     }
 
     noteUse(name) {
         this.#used.add(this.tables.get(name));
+        const hasRows = () => this.store.count(...rangeOf(tablePrefix(name))) > 0;
+        this.names.table.use(name, this.version, hasRows);
     }
 
     /* Yields each written table of the definition, with each old table from which its rows may have
@@ -90,6 +162,10 @@ export class Attempt {
         for (const name of ownTables.filter((name) => this.written.has(name)))
             for (const [oldName, old] of this.#oldTables)
                 if (oldName === name || (this.#used.has(old) && !kept.has(old))) yield [name, old];
+    }
+
+    #codecAt({ name, keyText }) {
+        return this.codecOf((keyText === undefined ? this.fields : this.tables).get(name));
     }
 
     codecOf(field) {
@@ -111,6 +187,33 @@ export class Attempt {
         return this.#blamed?.error === error ? this.#blamed?.record : undefined;
     }
 
+    /* The value of a record that has this text in the store. */
+    read(place, stored) {
+        const loan = this.loans.open.get(place.storeKey);
+        if (loan && this.loans.lendAgain(loan)) return loan.value;
+        const text = loan ? this.loans.retire(loan) : stored;
+        const value = at(place, () => this.#codecAt(place).read(text));
+        this.loans.lend(new Loan(place, value, text));
+        return value;
+    }
+
+    assign(place, value, old) {
+        const text = at(place, () => {
+            this.loans.checkNotReused(place, value);
+            return this.#write(place, value, old);
+        });
+        this.loans.lend(new Loan(place, value, text), true);
+    }
+
+    #write(place, value, old) {
+        const { storeKey, name, keyText } = place;
+        const text = this.#codecAt(place).write(value, old);
+        if (text === old) return text;
+        this.put(storeKey, keyText === undefined ? text : `${keyText}\n${text}`);
+        if (keyText !== undefined) this.written.add(name);
+        return text;
+    }
+
     put(key, record) {
         checkKeySize(key);
         checkValueSize(record);
@@ -119,6 +222,7 @@ export class Attempt {
     }
 
     delete(key) {
+        this.loans.end(key);
         this.store.delete(key);
         this.#countWrite();
     }
@@ -130,45 +234,46 @@ export class Attempt {
     }
 }
 
-class StoredFields {
+class StoredFields extends Unassignable {
     #attempt;
 
     constructor(attempt) {
+        super();
         this.#attempt = attempt;
-        Object.freeze(this); // so that `fields.total = 1` fails, instead of storing nothing
     }
 
-    #keyOf(name) {
+    /* Returns the Place, and the text if the field is stored. */
+    #find(name) {
         checkStoredName(name, "field");
-        return FIELD + bytesOf(name);
-    }
-
-    #codecOf(name) {
-        return this.#attempt.codecOf(this.#attempt.fields.get(name));
+        const { store, names, version } = this.#attempt;
+        const place = new Place(FIELD + bytesOf(name), name);
+        const text = store.get(place.storeKey);
+        names.field.use(name, version, () => text !== undefined);
+        return [place, text];
     }
 
     has(name) {
-        return this.#attempt.store.get(this.#keyOf(name)) !== undefined;
+        return this.#find(name)[1] !== undefined;
     }
 
     get(name) {
-        const text = this.#attempt.store.get(this.#keyOf(name));
-        return text === undefined ? undefined : at(name, () => this.#codecOf(name).read(text));
+        const [place, text] = this.#find(name);
+        return text === undefined ? undefined : this.#attempt.read(place, text);
     }
 
     set(name, value) {
-        const key = this.#keyOf(name);
-        const old = this.#attempt.store.get(key);
-        at(name, () => this.#attempt.put(key, this.#codecOf(name).write(value, old)));
+        const [place, old] = this.#find(name);
+        this.#attempt.assign(place, value, old);
         return this;
     }
 
     /* Also forgets the default, so that a later release may use the name for something else. */
     delete(name) {
-        const existed = this.has(name);
-        this.#attempt.delete(this.#keyOf(name));
+        const [place, text] = this.#find(name);
+        this.#attempt.delete(place.storeKey);
         this.#attempt.fields.delete(name);
-        return existed;
+        this.#attempt.names.field.declare(name);
+        return text !== undefined;
     }
 
     *keys() {
@@ -181,18 +286,18 @@ class StoredFields {
     }
 }
 
-class StoredTable {
+class StoredTable extends Unassignable {
     #attempt;
     #name;
     #prefix;
 
     constructor(attempt, name) {
+        super();
         checkStoredName(name, "table");
         attempt.noteUse(name);
         this.#attempt = attempt;
         this.#name = name;
         this.#prefix = tablePrefix(name);
-        Object.freeze(this);
     }
 
     get #codec() {
@@ -200,44 +305,50 @@ class StoredTable {
     }
 
     #keyOf(key) {
-        const field = this.#attempt.tables.get(this.#name);
-        if (field) checkKeys(field, this.#name);
-        return this.#prefix + encodeKey(key, this.#name);
+        this.#codec.checkKeys(this.#name);
+        const storeKey = this.#prefix + encodeKey(key, this.#name);
+        this.#attempt.loans.noteUseOfKey(key);
+        return storeKey;
     }
 
-    #at(keyText, run) {
-        return at(`${this.#name}[${keyText.slice(0, 100)}]`, run);
+    /* Returns the Place, and the JSON of the row. */
+    #split(storeKey, record) {
+        const [keyText, text] = splitRow(record);
+        return [new Place(storeKey, this.#name, keyText), text];
     }
 
-    #read(keyText, text) {
-        return this.#at(keyText, () => this.#codec.read(text));
+    #newPlace(storeKey, key) {
+        const keyText = at(`a key of ${this.#name}`, () => this.#codec.write(key));
+        return new Place(storeKey, this.#name, keyText);
     }
 
-    #write(storeKey, keyText, row, old) {
-        this.#at(keyText, () => {
-            if (row === undefined) throw new Mismatch("is undefined. To remove a row, delete it");
-            const text = this.#codec.write(row, old);
-            if (text === old) return;
-            this.#attempt.put(storeKey, `${keyText}\n${text}`);
-            this.#attempt.written.add(this.#name);
-        });
-    }
-
-    /* Yields the key in the store, the JSON of the key, and the JSON of the row. */
     *#scan() {
         for (const [storeKey, record] of this.#attempt.store.scan(...rangeOf(this.#prefix)))
-            yield [storeKey, ...splitRow(record)];
+            yield this.#split(storeKey, record);
     }
 
-    /* Calls the program's function for a row, and remembers that row for the error message. */
-    #visit(run, keyText, text) {
-        const [key, row] = [this.#read(keyText, keyText), this.#read(keyText, text)];
-        try {
-            return run(row, key);
-        } catch (error) {
-            this.#attempt.blame(error, `${this.#name}[${keyText.slice(0, 100)}]`);
-            throw error;
+    #keyAt(place) {
+        const key = at(place, () => this.#codec.read(place.keyText));
+        this.#attempt.loans.lendKey(place, key);
+        return key;
+    }
+
+    /* Remembers the row for the error message. */
+    #visitAll(visit) {
+        for (const [place, text] of this.#scan()) {
+            try {
+                visit(place, text);
+            } catch (error) {
+                this.#attempt.blame(error, String(place));
+                throw error;
+            }
         }
+    }
+
+    #assign(place, row, old) {
+        if (row === undefined)
+            throw new Mismatch("is undefined. To remove a row, delete it").at(place);
+        this.#attempt.assign(place, row, old);
     }
 
     get size() {
@@ -249,18 +360,18 @@ class StoredTable {
     }
 
     get(key) {
-        const record = this.#attempt.store.get(this.#keyOf(key));
-        return record === undefined ? undefined : this.#read(...splitRow(record));
+        const storeKey = this.#keyOf(key);
+        const record = this.#attempt.store.get(storeKey);
+        return record && this.#attempt.read(...this.#split(storeKey, record));
     }
 
     set(key, row) {
         const storeKey = this.#keyOf(key);
         const record = this.#attempt.store.get(storeKey);
-        const [keyText, old] =
-            record === undefined
-                ? [at(`a key of ${this.#name}`, () => this.#codec.write(key))]
-                : splitRow(record);
-        this.#write(storeKey, keyText, row, old);
+        const [place, old] = record
+            ? this.#split(storeKey, record)
+            : [this.#newPlace(storeKey, key)];
+        this.#assign(place, row, old);
         return this;
     }
 
@@ -271,41 +382,50 @@ class StoredTable {
     }
 
     clear() {
-        for (const [storeKey] of this.#scan()) this.#attempt.delete(storeKey);
+        for (const [place] of this.#scan()) this.#attempt.delete(place.storeKey);
     }
 
     update(convert) {
-        checkFunction(convert, "update");
-        for (const [storeKey, keyText, text] of this.#scan()) {
-            const row = this.#visit(convert, keyText, text);
-            if (row === undefined)
-                throw new TypeError(
-                    `the function for update() of ${this.#name} has returned nothing. It must ` +
-                        "return the row. To remove rows, use deleteWhere()",
-                );
-            // `text` is out of date if the function has itself written or deleted the row.
-            const record = this.#attempt.store.get(storeKey);
-            this.#write(storeKey, keyText, row, record && splitRow(record)[1]);
-        }
+        checkPlainFunction(convert, "update");
+        const attempt = this.#attempt;
+        this.#visitAll((place, stored) => {
+            const loan = attempt.loans.open.get(place.storeKey);
+            const text = loan ? attempt.loans.retire(loan) : stored;
+            const given = new Loan(place, attempt.read(place, text), text);
+            const row = convert(given.value, this.#keyAt(place));
+            checkResult(row, given, "row");
+            // `text` is out of date if the row has been written or deleted meanwhile.
+            const record = attempt.store.get(place.storeKey);
+            this.#assign(place, row, record && splitRow(record)[1]);
+        });
     }
 
     deleteWhere(test) {
-        checkFunction(test, "deleteWhere");
-        for (const [storeKey, keyText, text] of this.#scan())
-            if (isTrue(this.#visit(test, keyText, text))) this.#attempt.delete(storeKey);
+        checkPlainFunction(test, "deleteWhere");
+        const attempt = this.#attempt;
+        this.#visitAll((place, text) => {
+            if (isTrue(test(attempt.read(place, text), this.#keyAt(place))))
+                attempt.delete(place.storeKey);
+        });
     }
 
     *keys() {
-        for (const [, keyText] of this.#scan()) yield this.#read(keyText, keyText);
+        for (const [place] of this.#scan()) yield this.#keyAt(place);
+    }
+
+    *#rows() {
+        for (const [place, text] of this.#scan()) {
+            yield [place, this.#attempt.read(place, text)];
+            this.#attempt.loans.review(place.storeKey);
+        }
     }
 
     *values() {
-        for (const [, keyText, text] of this.#scan()) yield this.#read(keyText, text);
+        for (const [, row] of this.#rows()) yield row;
     }
 
     *entries() {
-        for (const [, keyText, text] of this.#scan())
-            yield [this.#read(keyText, keyText), this.#read(keyText, text)];
+        for (const [place, row] of this.#rows()) yield [this.#keyAt(place), row];
     }
 
     [Symbol.iterator]() {
@@ -313,45 +433,43 @@ class StoredTable {
     }
 }
 
-/* A promise is truthy, so an async test would delete everything. */
-function isTrue(result) {
-    if (typeof result?.then !== "function") return Boolean(result);
-    result.then(undefined, () => {});
-    throw new TypeError("the test is async, but a migration cannot wait");
-}
-
 /* The stored timers and tasks of one function. */
 const UNCONVERTED = true;
 
-class StoredWork {
+class StoredWork extends Unassignable {
     #attempt;
     #name;
 
     constructor(attempt, name) {
+        super();
         checkStoredName(name, "command or a task");
         this.#attempt = attempt;
         this.#name = name;
     }
 
-    /* change(body) returns [name, body], or undefined to discard the item. A third element,
+    /* change(body, place) returns [name, body], or undefined to discard the item. A third element,
      * UNCONVERTED, says that the arguments still have their old meaning. */
     #convert(change) {
         const attempt = this.#attempt;
         if (attempt.isConvertingWork)
             throw new TypeError("stored work cannot be converted during another such conversion");
         attempt.isConvertingWork = true;
+        let hasWork = false;
         try {
             attempt.store.migrateWork(this.#name, (id, body) => {
+                const place = new Place("", `the call of ${this.#name} with the id ${id}`);
+                hasWork = true;
                 try {
-                    return change(body);
+                    return change(body, place);
                 } catch (error) {
-                    attempt.blame(error, `the call of ${this.#name} with the id ${id}`);
+                    attempt.blame(error, place.name);
                     throw error;
                 }
             });
         } finally {
             attempt.isConvertingWork = false;
         }
+        attempt.names.function.use(this.#name, attempt.version, () => hasWork);
     }
 
     #argumentsOf(body) {
@@ -360,32 +478,40 @@ class StoredWork {
         return JSON.parse(body).args ?? {};
     }
 
+    /* Returns the body with these arguments. */
+    #bodyWith(args, body, place) {
+        const text = writeArguments(args);
+        this.#attempt.loans.lend(new Loan(place, args, text, ARGUMENTS_KEPT, writeResult));
+        if (text === writeArguments(this.#argumentsOf(body))) return body;
+        const converted = `{"call":"${this.#name}","args":${text}}`;
+        checkBody("call of", this.#name, converted);
+        return converted;
+    }
+
     update(convert) {
-        checkFunction(convert, "update");
-        const name = this.#name;
-        this.#convert((body) => {
-            const args = convert(this.#argumentsOf(body));
-            if (args === undefined)
-                throw new TypeError(
-                    `the function for update() of ${name} has returned nothing. It must return ` +
-                        "the arguments. To remove work, use discard()",
-                );
-            const text = writeArguments(args);
-            if (text === writeArguments(this.#argumentsOf(body))) return [name, body];
-            const converted = `{"call":"${name}","args":${text}}`;
-            checkBody("call of", name, converted);
-            return [name, converted];
+        checkPlainFunction(convert, "update");
+        this.#convert((body, place) => {
+            const old = this.#argumentsOf(body);
+            const given = new Loan(place, old, writeResult(old), "", writeResult);
+            const args = convert(old);
+            checkResult(args, given, "arguments");
+            return [this.#name, this.#bodyWith(args, body, place)];
         });
     }
 
     discard(test = undefined) {
-        if (test !== undefined) checkFunction(test, "discard");
-        const isKept = (body) => test && !isTrue(test(this.#argumentsOf(body)));
-        this.#convert((body) => (isKept(body) ? [this.#name, body, UNCONVERTED] : undefined));
+        if (test === undefined) this.#attempt.names.function.declare(this.#name);
+        else checkPlainFunction(test, "discard");
+        this.#convert((body, place) => {
+            const args = test && this.#argumentsOf(body);
+            if (!test || isTrue(test(args))) return undefined;
+            return [this.#name, this.#bodyWith(args, body, place), UNCONVERTED];
+        });
     }
 
     rename(name) {
         checkName(name, "command or a task");
+        this.#attempt.names.function.declare(this.#name, name);
         this.#convert((body) => {
             const optional = rawMember(body, "optional");
             const tail = optional ? `,"optional":${optional}` : "";
@@ -396,13 +522,22 @@ class StoredWork {
 }
 
 /* The argument of a migration. */
-export class StoredData {
+export class StoredData extends Unassignable {
     #attempt;
+    #fields;
 
     constructor(attempt) {
+        super();
         this.#attempt = attempt;
-        this.fields = new StoredFields(attempt);
-        Object.freeze(this);
+        this.#fields = new StoredFields(attempt);
+    }
+
+    get fields() {
+        return this.#fields;
+    }
+
+    set fields(_) {
+        refuseAssignment(this, "fields");
     }
 
     table(name) {
@@ -411,21 +546,25 @@ export class StoredData {
 
     /* The encoding of a key follows from its value, so an empty table needs no record. */
     createTable(name) {
+        this.#attempt.names.table.declare(name);
         return this.table(name);
     }
 
     dropTable(name) {
         this.table(name).clear();
         this.#attempt.tables.delete(name);
+        this.#attempt.names.table.declare(name);
     }
 
     renameTable(from, to) {
         const attempt = this.#attempt;
         const [source, target] = [this.table(from), this.table(to)];
+        attempt.names.table.declare(from, to);
         if (from === to || (source.size === 0 && target.size > 0)) return;
         if (target.size > 0)
             throw new TypeError(`${from} cannot be renamed to ${to}, because both have rows`);
         const [prefix, newPrefix] = [tablePrefix(from), tablePrefix(to)];
+        attempt.loans.renameTable(from, to);
         for (const [key, record] of attempt.store.scan(...rangeOf(prefix))) {
             attempt.delete(key);
             at(`a row of ${to}`, () => attempt.put(newPrefix + key.slice(prefix.length), record));

@@ -55,7 +55,12 @@ function tieAll(rows) {
 /* Removes the rows from the array if nothing else refers to them or to any object in their `value`.
  * The values must not have cycles. */
 export function keepReachable(rows) {
+    keepTied(rows, tieAll(rows));
+}
+
+/* Removes the items from the array to which nothing else refers. `ties` has weak references. */
+export function keepTied(items, ties) {
     collectGarbage ??= findCollector();
     // As an argument, the ties stay alive during the collection.
-    addon.keepReachable(rows, collectGarbage, tieAll(rows));
+    addon.keepReachable(items, collectGarbage, ties);
 }

@@ -2,11 +2,12 @@
 /* A definition as the service core's rollout sees it: src/service/core/release.h. The core decides
  * when each callback runs. */
 import { types } from "node:util";
+import { promiseHooks } from "node:v8";
 import { CODE_FAILED, MeshError, Refused, STATUS } from "../errors.js";
 import { StoredIndex } from "./catalog.js";
 import { abandonContext, withContext } from "./context.js";
 import { runUntilCancelled } from "./deadline.js";
-import { Attempt, StoredData } from "./migration.js";
+import { Attempt, StoredData, isIterator } from "./migration.js";
 import { FORMAT, checkFormat, compare, readSchema } from "./schema.js";
 import { WriteFailed } from "./store.js";
 import { validate } from "./validation.js";
@@ -28,6 +29,22 @@ const isAboutData = (error) =>
     isA(error, Refused) ||
     (isA(error, MeshError) && error.status === STATUS.ECONFIG);
 
+/* Counts the promises that a migration has created, and that are still pending. Whatever waits for
+ * one of them would change the data only after the migration has ended. */
+class PendingPromises {
+    n = 0;
+    #own = new WeakSet();
+    stop = promiseHooks.createHook({
+        init: (promise) => {
+            this.#own.add(promise);
+            this.n++;
+        },
+        settled: (promise) => {
+            if (this.#own.delete(promise)) this.n--;
+        },
+    });
+}
+
 export class Release {
     /* For addon/core.c. */
     options;
@@ -35,6 +52,7 @@ export class Release {
     #onFailure;
     #via;
     #attempt; // from the first migration to the validation
+    #pending; // while a migration runs
 
     /* onFailure(name, error) gets each unexpected exception. The replica runs all of `services`.
      * `via` is the schema of an earlier release, for checkUpgrades(). The migrations after its
@@ -65,6 +83,8 @@ export class Release {
                 return this.#failure(job, error);
             }
         });
+        this.#pending?.stop();
+        this.#pending = undefined;
         if (!outcome) abandonContext();
         if (outcome?.code !== 0 && job.name !== "buildIndex") this.#attempt = undefined;
         return outcome ?? { code: CODE_FAILED, reply: "it was interrupted" };
@@ -88,14 +108,26 @@ export class Release {
             const known = Object.fromEntries([...this.#attempt.tables, ...this.#attempt.fields]);
             this.#attempt.beginWith({ ...known, ...this.#via.fields });
         }
-        this.#attempt.store = store;
+        const attempt = Object.assign(this.#attempt, { store, version });
         const call = { definition, store, isMigration: true };
+        this.#pending = new PendingPromises();
         const result = withContext(call, { timeUs: 1000 * Date.now() }, () =>
-            definition.migrations.get(version).call(NO_THIS, new StoredData(this.#attempt)),
+            definition.migrations.get(version).call(NO_THIS, new StoredData(attempt)),
         );
-        if (!types.isPromise(result)) return "";
-        result.catch(() => {});
-        throw new TypeError("it has returned a promise, but a migration cannot wait");
+        if (types.isPromise(result)) {
+            result.catch(() => {});
+            throw new TypeError("it has returned a promise, but a migration cannot wait");
+        }
+        if (this.#pending.n > 0)
+            throw new TypeError(
+                "it has started an async function or a promise, but a migration cannot wait",
+            );
+        if (isIterator(result))
+            throw new TypeError("it has returned an iterator, which has not run. Use a loop");
+        attempt.loans.closeAll();
+        if (version === definition.version)
+            for (const names of Object.values(attempt.names)) names.check(definition);
+        return "";
     }
 
     #failure(job, error) {

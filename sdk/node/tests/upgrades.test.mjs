@@ -86,7 +86,6 @@ test("a migration sees exactly what is stored", () => {
                 data.table("t").update((row) => row);
                 data.renameTable("missing", "t");
                 data.dropTable("missing");
-                data.table("t").get(0).ignored = true;
             },
             options,
             state,
@@ -113,10 +112,10 @@ test("a mistake in a migration is explained", () => {
             /cannot use this.t.*Use its argument/,
         ],
         [(data) => data.table("t").update((row) => void row.a++), /must return the row/],
-        [(data) => data.table("t").update(async (row) => row), /t\[0\] is an instance of Promise/],
+        [(data) => data.table("t").update(async (row) => row), /cannot wait/],
         [(data) => data.table("t").deleteWhere(async () => false), /cannot wait/],
         [() => Promise.resolve(), /cannot wait/],
-        [(data) => (data.fields.n = 2), /not extensible/],
+        [(data) => (data.fields.n = 2), /n would store nothing/],
         [(data) => data.renameTable("t", "u"), /both have rows/],
         [(data) => data.table("t").set(1, "x".repeat(1 << 20)), /t\[1\] has \d+ bytes/],
         [(data) => data.fields.set("t", 1), /data.fields.delete\("t"\)/],

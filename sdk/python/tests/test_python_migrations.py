@@ -3,6 +3,7 @@
 
 import datetime
 import json
+import re
 import textwrap
 
 import pytest
@@ -20,7 +21,8 @@ from zmqnet.testing import Sandbox, check_upgrades  # noqa: E402
 def migration(code, version=2):
     """For the argument `more` of row_release(). In `code`, `t` is the table."""
     body = textwrap.indent(textwrap.dedent(code), "  ")
-    return f"\n @zmqnet.migration({version})\n def to_{version}(data):\n  t = data.table('t')\n{body}\n"
+    table = "  t = data.table('t')\n" if re.search(r"\bt[.[)]", code) else ""
+    return f"\n @zmqnet.migration({version})\n def to_{version}(data):\n{table}{body}\n"
 
 
 def data_of(sandbox):
@@ -112,7 +114,7 @@ def test_a_migration_sees_exactly_what_is_stored_and_unchanged_rows_keep_their_b
         ("t[7] = dict(name='tea')", "name must be unique"),
         ("data.fields['n'] = 'x'", "n must be int"),
         ("data.fields['t'] = []", "t is a table, but also an ordinary field"),
-        ("data.table('n')[1] = 1", "n is an ordinary field, but also a table"),
+        ("data.create_table('n'); data.table('n')[1] = 1", "n is an ordinary field, but also a"),
         ("data.create_table('t', key=bytes)", "encoded in another way"),
         ("data.table('u')[1] = 1; data.rename_table('t', 'u')", "the table u has rows"),
         ("zmqnet.context()", "only while a service runs a call"),
@@ -253,7 +255,7 @@ def with_timers():
 
 def test_an_async_test_deletes_no_row():
     code = "async def test(row): return False\nt.delete_where(test)"
-    with pytest.raises(Failed, match="True or False"):
+    with pytest.raises(Failed, match="cannot wait"):
         priced().upgrade(row_release("name: str; price: str = '0'", migration(code)))
 
 

@@ -7,54 +7,25 @@ Each operation here therefore treats a missing table like an empty one."""
 import collections.abc
 import datetime
 import inspect
-import math
 import typing
-
-from pydantic_core import to_json
 
 from . import layout
 from .annotations import Compiler, Use
 from .catalog import parse_schema, split_row
 from .declarations import TableType
+from .loans import Loan, Loans, Place
 from .methods import Duration, check_key, times_us
+from .names import Kind, Names
+from .plain import CONTAINERS, changed_text, check_plain
 from .rows import check_sizes
 from .schema import Fields
 from .store import Store
 from .values import AnyJson, Json, Mismatch, Type, dump, from_text, show
 
 WRITES_PER_RELEASE = 64  # after so many writes, the replaced records are freed
-SCALARS = frozenset((str, int, bool, type(None)))
 Converter = typing.Callable[[typing.Any], typing.Any]
 ANY: Type = [{"kind": "any"}]
-
-
-def check_plain(value: object) -> None:
-    """to_json() would also convert other values, in ways that the classes may not read."""
-    items: typing.Iterable[tuple[object, object]] = ()
-    if type(value) is dict:
-        if not {str}.issuperset(map(type, value)):
-            raise Mismatch("has a key that is not a str")
-        items = value.items()
-    elif type(value) is list or type(value) is tuple:
-        items = enumerate(value)
-    elif type(value) not in SCALARS and not (type(value) is float and math.isfinite(value)):
-        raise Mismatch(
-            f"is {show(value)}, which is not plain JSON. Convert it to the form in which it is "
-            "stored, for example with str()"
-        )
-    for name, item in items:
-        if type(item) not in SCALARS:
-            try:
-                check_plain(item)
-            except Mismatch as mismatch:
-                raise mismatch.at(f"[{name!r}]")
-
-
-def changed_text(value: Json, old: bytes | None) -> bytes | None:
-    """The JSON to store, or None if the old text has the same value and can stay."""
-    check_plain(value)
-    text = dump(value)
-    return None if old and (text == old or text == to_json(from_text(old))) else text
+ARGUMENTS_KEPT = "was changed after its function had returned. Use update() to change arguments"
 
 
 def is_table(field: Json) -> bool:
@@ -79,6 +50,8 @@ class Chain:
         self.schema_text = schema_text
         self.schema: Json = parse_schema(schema_text or b"null") or {"fields": {}}
         self.version = 0  # of the last migration that has run
+        self.loans = Loans()
+        self.names = Names()
         self.begin_with(self.schema["fields"])
 
     def begin_with(self, described: Fields) -> None:
@@ -86,6 +59,8 @@ class Chain:
         stored = described.items()
         self.fields: Fields = {name: field for name, field in stored if not is_table(field)}
         self.tables: Fields = {name: field for name, field in stored if is_table(field)}
+        self.names.note_stored(Kind.FIELD, self.fields)
+        self.names.note_stored(Kind.TABLE, self.tables)
         self.written_tables: set[str] = set()  # whose rows may no longer have the described type
         self._old_tables = dict(self.tables)
         self._opened: set[int] = set()  # the id() of the description of each table that was used
@@ -110,17 +85,18 @@ class StoredData:
     """The argument of a migration: all data of the service, as plain JSON under its stored names.
 
     Nothing is added or left out. A field that a row has never had is absent, whatever its default.
-    Each read returns a new copy, so a change takes effect only when you assign or return it."""
+    You can change rows and fields in place, as in a command, until the migration returns."""
+
+    __slots__ = ("_store", "_chain", "_writes_n", "_loops", "_converting", "_failure")
 
     def __init__(self, store: Store, chain: Chain) -> None:
         self._store = store
         self._chain = chain
         self._writes_n = 0
         self._loops: list[tuple[bytes, set[bytes]]] = []  # each prefix, and the keys added since
-        self._failure: tuple[BaseException | None, str] = (
-            None,
-            "",
-        )  # and the record that caused it
+        self._converting: set[str] = set()  # the functions whose work is being converted
+        self._failure: tuple[BaseException | None, str] = (None, "")  # and the record to blame
+        chain.loans.write = self._write
 
     @property
     def fields(self) -> StoredFields:
@@ -128,8 +104,13 @@ class StoredData:
         return StoredFields(self)
 
     def table(self, name: str) -> StoredTable:
-        """A table that does not exist is empty, and the first write creates it."""
+        """A table that does not exist is empty. Its name must occur in the data, in the class, or
+        in a call of create_table(), rename_table() or drop_table() in any migration."""
         self._chain.note_use(check_name(name))
+        names = self._chain.names
+        if names.is_new(Kind.TABLE, name):
+            rows_n = self._store.count(*layout.range_of(layout.table_prefix(name)))
+            names.use(Kind.TABLE, name, rows_n > 0)
         return StoredTable(self, name)
 
     def work(self, function: str) -> StoredWork:
@@ -137,15 +118,16 @@ class StoredData:
         return StoredWork(self, check_name(function))
 
     def create_table(self, name: str, key: object = None) -> None:
-        """Declares the type of a table's keys, as in `key=datetime` or `key=tuple[str, Decimal]`.
+        """Declares a table, and the type of its keys, as in `key=tuple[str, Decimal]`.
 
-        Only keys that contain bytes, a Decimal, a datetime, a time or a timedelta need this,
+        Only keys that contain bytes, a Decimal, a datetime, a time or a timedelta need `key`,
         because they do not sort as their JSON does. It does nothing if the table exists with such
         keys. Raises TypeError if the table has rows with another encoding."""
+        self._chain.names.declare(Kind.TABLE, check_name(name))
         type_ = ANY
         if key is not None:
             codec = Compiler(Use.KEY).compile(key, f"the key of {name}")
-            type_ = TableType(check_name(name), name, codec, AnyJson()).key.type
+            type_ = TableType(name, name, codec, AnyJson()).key.type
         known = self._chain.tables.get(name)
         if known and encoding_of(known["type"][0]["key"]) == encoding_of(type_):
             return
@@ -159,6 +141,7 @@ class StoredData:
     def rename_table(self, name: str, new_name: str) -> None:
         """Does nothing if the table has no rows. Raises ValueError if both tables have rows."""
         source, target, tables = self.table(name), self.table(new_name), self._chain.tables
+        self._chain.names.declare(Kind.TABLE, name, new_name)
         if name == new_name or name not in tables:
             return
         if target and source:
@@ -168,6 +151,7 @@ class StoredData:
             self._chain.written_tables.discard(new_name)
             if name in self._chain.written_tables:
                 self._chain.written_tables.add(new_name)
+        self._chain.loans.rename_table(name, new_name)
         for key, record in self._scan(source._prefix):
             self._put(target._prefix + key[len(source._prefix) :], record)
             self._delete(key)
@@ -177,6 +161,35 @@ class StoredData:
         """Deletes a table with its rows, if it exists."""
         self.table(name).clear()
         self._chain.tables.pop(name, None)
+        self._chain.names.declare(Kind.TABLE, name)
+
+    def _read(self, place: Place, text: bytes) -> Json:
+        """The value of a record that has this text in the store."""
+        loans = self._chain.loans
+        if loan := loans.open.get(place.key):
+            if loans.lend_again(loan):
+                return loan.value
+            text = loans.retire(loan)
+        loans.lend(Loan(place, value := from_text(text), text))
+        return value
+
+    def _assign(self, place: Place, value: Json, old: bytes | None) -> None:
+        try:
+            text = changed_text(value, old) or old or b""
+            self._chain.loans.check_not_reused(place, value)
+            if text != old:
+                self._write(place, text)
+        except Mismatch as mismatch:
+            raise mismatch.at(str(place))
+        self._chain.loans.lend(Loan(place, value, text), is_assigned=True)
+
+    def _write(self, place: Place, text: bytes) -> None:
+        if place.key_text is None:
+            return self._put(place.key, text)
+        self._put(place.key, b"%b\n%b" % (place.key_text, text))
+        self._chain.written_tables.add(place.name)
+        if place.name not in self._chain.tables:
+            self._chain.tables[place.name] = describe_table(ANY)
 
     def _scan(self, prefix: bytes) -> typing.Iterator[tuple[bytes, bytes]]:
         """Yields the records that existed at the first step and still do. Each step has a Scan of
@@ -201,6 +214,7 @@ class StoredData:
         self._count_write()
 
     def _delete(self, key: bytes) -> None:
+        self._chain.loans.end(key)
         self._store.delete(key)
         self._count_write()
 
@@ -210,12 +224,45 @@ class StoredData:
             self._store.release_replaced()
 
 
+def check_function(function: object, method: str) -> None:
+    """Fails even if there is nothing to convert, so that a test without data finds the mistake."""
+    if not callable(function):
+        raise TypeError(f"{method}() needs a function, not {show(function)}")
+    kinds = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+    if any(is_kind(function) for is_kind in kinds):
+        raise TypeError(
+            f"the function for {method}() is async or a generator, but a migration cannot wait. "
+            "Make it a plain function"
+        )
+
+
 def is_true(result: object) -> bool:
-    """A coroutine or a generator is always true, so such a test would delete everything."""
-    if inspect.iscoroutine(result) or inspect.isgenerator(result):
-        result.close()
+    """A coroutine or an iterator is always true, so such a test would delete everything."""
+    lazy = (collections.abc.Awaitable, collections.abc.Iterator, collections.abc.AsyncIterator)
+    if type(result) is not bool and isinstance(result, lazy):
+        if inspect.iscoroutine(result):
+            result.close()
         raise TypeError("the test must be an ordinary function that returns True or False")
     return bool(result)
+
+
+def check_result(result: Json, given: Json, text: bytes, noun: str) -> None:
+    """Finds a function that returns something by accident, as `lambda row: row.pop("old")` does.
+    `given` was its argument, and had the JSON `text`."""
+    if result is None and given is not None:
+        remedy = "delete_where()" if noun == "row" else "discard()"
+        raise TypeError(
+            f"the function has returned None. It must return the {noun}. To delete, use {remedy}"
+        )
+    if result is given or type(given) not in CONTAINERS:
+        return
+    items = given.values() if type(given) is dict else given
+    if type(result) is not type(given) or id(result) in map(id, items):
+        if given != from_text(text):
+            raise TypeError(
+                f"the function has changed its argument, but has returned {show(result)}. Return "
+                f"the changed {noun}, or compute the result without changing the argument"
+            )
 
 
 def check_name(name: str) -> str:
@@ -227,34 +274,44 @@ def check_name(name: str) -> str:
 class StoredFields(typing.MutableMapping[str, typing.Any]):
     """The ordinary fields of a service, in a migration."""
 
+    __slots__ = ("_data", "_store")  # so that `fields.total = 1` fails, instead of storing nothing
+
     def __init__(self, data: StoredData) -> None:
         self._data = data
         self._store = data._store
 
+    def _find(self, name: str) -> tuple[Place, bytes | None]:
+        place = Place(layout.FIELD + check_name(name).encode(), name)
+        text = self._store.get(place.key)
+        self._data._chain.names.use(Kind.FIELD, name, text is not None)
+        return place, text
+
     def __getitem__(self, name: str) -> typing.Any:
-        if (text := self._store.get(layout.FIELD + check_name(name).encode())) is None:
+        place, text = self._find(name)
+        if text is None:
             raise KeyError(name)
-        return from_text(text)
+        return self._data._read(place, text)
 
     def __setitem__(self, name: str, value: typing.Any) -> None:
-        key = layout.FIELD + check_name(name).encode()
-        try:
-            if text := changed_text(value, self._store.get(key)):
-                self._data._put(key, text)
-        except Mismatch as mismatch:
-            raise mismatch.at(name)
+        place, old = self._find(name)
+        self._data._assign(place, value, old)
 
     def __delitem__(self, name: str) -> None:
-        if self._store.get(key := layout.FIELD + check_name(name).encode()) is None:
+        place, text = self._find(name)
+        self._forget(name)
+        if text is None:
             raise KeyError(name)
-        self._data._delete(key)
-        self._data._chain.fields.pop(name, None)  # so that a later release may reuse the name
+        self._data._delete(place.key)
 
     def pop(self, name: str, /, *default: typing.Any) -> typing.Any:
         """Also frees the name of a field that no command has written."""
         value = super().pop(name, *default)
-        self._data._chain.fields.pop(name, None)
+        self._forget(name)
         return value
+
+    def _forget(self, name: str) -> None:
+        self._data._chain.fields.pop(name, None)  # so that a later release may reuse the name
+        self._data._chain.names.declare(Kind.FIELD, name)
 
     def __iter__(self) -> typing.Iterator[str]:
         return (key[1:].decode() for key, _ in self._data._scan(layout.FIELD))
@@ -269,6 +326,8 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
     Rows are read one at a time. A loop visits the rows that existed when it began, except for those
     that it has since deleted."""
 
+    __slots__ = ("_data", "_store", "_name", "_prefix")
+
     def __init__(self, data: StoredData, name: str) -> None:
         self._data = data
         self._store = data._store
@@ -276,27 +335,28 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
         self._prefix = layout.table_prefix(name)
 
     def update(self, convert: Converter, /) -> None:  # type: ignore[override]
-        """Replaces each row by convert(row). The function may change the row in place."""
-        if not callable(convert):
-            raise TypeError("update() needs a function that returns the new row")
+        """Replaces each row by convert(row). The function may change the row, and return it."""
+        check_function(convert, "update")
+        loans = self._data._chain.loans
 
-        def visit(key: bytes, key_text: bytes, old: bytes) -> None:
-            row = convert(original := from_text(old))
-            if row is None and original is not None:
-                raise TypeError(
-                    "the function has returned None. It must return the row. To delete rows, use "
-                    "delete_where()"
-                )
-            self._write(key, key_text, row, old)
+        def visit(place: Place, text: bytes) -> None:
+            if loan := loans.open.get(place.key):
+                text = loans.retire(loan)
+            row = convert(given := self._data._read(place, text))
+            check_result(row, given, text, "row")
+            # `text` is out of date if the row has been written or deleted meanwhile.
+            record = self._store.get(place.key)
+            self._data._assign(place, row, record and split_row(record)[1])
 
         self._visit(visit)
 
     def delete_where(self, test: typing.Callable[[typing.Any], object], /) -> None:
         """Deletes each row for which test(row) is true."""
+        check_function(test, "delete_where")
 
-        def visit(key: bytes, _key_text: bytes, text: bytes) -> None:
-            if is_true(test(from_text(text))):
-                self._data._delete(key)
+        def visit(place: Place, text: bytes) -> None:
+            if is_true(test(self._data._read(place, text))):
+                self._data._delete(place.key)
 
         self._visit(visit)
 
@@ -306,21 +366,26 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
             self._data._delete(key)
 
     def items(self) -> typing.ItemsView[typing.Any, typing.Any]:
-        """Each key with a copy of its row."""
+        """Each key with its row."""
         return StoredItems(self)
 
+    def values(self) -> typing.ValuesView[typing.Any]:
+        """Each row."""
+        return StoredValues(self)
+
+    def __contains__(self, key: object) -> bool:
+        return self._store.get(self._encode(key)) is not None
+
     def __getitem__(self, key: typing.Any) -> typing.Any:
-        if (record := self._store.get(self._encode(key))) is None:
+        if (record := self._store.get(encoded := self._encode(key))) is None:
             raise KeyError(key)
-        return from_text(split_row(record)[1])
+        key_text, text = split_row(record)
+        return self._data._read(Place(encoded, self._name, key_text), text)
 
     def __setitem__(self, key: typing.Any, row: typing.Any) -> None:
         record = self._store.get(encoded := self._encode(key))
-        try:
-            key_text, old = split_row(record) if record else (dump(key), None)
-            self._write(encoded, key_text, row, old)
-        except Mismatch as mismatch:
-            raise mismatch.at(f"{self._name}[{show(key)}]")
+        key_text, old = split_row(record) if record else (dump(key), None)
+        self._data._assign(Place(encoded, self._name, key_text), row, old)
 
     def __delitem__(self, key: typing.Any) -> None:
         if self._store.get(encoded := self._encode(key)) is None:
@@ -345,24 +410,22 @@ class StoredTable(typing.MutableMapping[typing.Any, typing.Any]):
         except Mismatch as mismatch:
             raise mismatch.at(f"a key of {self._name}")
 
-    def _write(self, key: bytes, key_text: bytes, row: Json, old: bytes | None) -> None:
-        if text := changed_text(row, old):
-            self._data._put(key, b"%b\n%b" % (key_text, text))
-            chain = self._data._chain
-            chain.written_tables.add(self._name)
-            if self._name not in chain.tables:
-                chain.tables[self._name] = describe_table(ANY)
-
-    def _visit(self, visit: typing.Callable[[bytes, bytes, bytes], None]) -> None:
+    def _rows(self) -> typing.Iterator[tuple[Place, bytes]]:
         for key, record in self._data._scan(self._prefix):
             key_text, text = split_row(record)
+            yield Place(key, self._name, key_text), text
+
+    def _lent_rows(self) -> typing.Iterator[tuple[Place, Json]]:
+        for place, text in self._rows():
+            yield place, self._data._read(place, text)
+            self._data._chain.loans.review(place.key)
+
+    def _visit(self, visit: typing.Callable[[Place, bytes], None]) -> None:
+        for place, text in self._rows():
             try:
-                visit(key, key_text, text)
+                visit(place, text)
             except Exception as error:
-                self._data._failure = (
-                    error,
-                    f"{self._name}[{key_text[:100].decode(errors='ignore')}]",
-                )
+                self._data._failure = error, str(place)
                 raise
 
 
@@ -377,13 +440,20 @@ class StoredItems(collections.abc.ItemsView[typing.Any, typing.Any]):
     _mapping: StoredTable
 
     def __iter__(self) -> typing.Iterator[tuple[typing.Any, typing.Any]]:
-        for _, record in self._mapping._data._scan(self._mapping._prefix):
-            key_text, text = split_row(record)
-            yield key_of(key_text), from_text(text)
+        return ((key_of(place.key_text or b""), row) for place, row in self._mapping._lent_rows())
+
+
+class StoredValues(collections.abc.ValuesView[typing.Any]):
+    _mapping: StoredTable
+
+    def __iter__(self) -> typing.Iterator[typing.Any]:
+        return (row for _, row in self._mapping._lent_rows())
 
 
 class StoredWork:
     """The timers or tasks of one function, in a migration. They keep their ids and due times."""
+
+    __slots__ = ("_data", "_function")
 
     def __init__(self, data: StoredData, function: str) -> None:
         self._data = data
@@ -392,25 +462,30 @@ class StoredWork:
     def update(self, convert: typing.Callable[[dict[str, typing.Any]], object], /) -> None:
         """Replaces the arguments of each call by convert(args). They are a dict, which lacks the
         arguments that the caller has left out."""
+        check_function(convert, "update")
 
-        def change(call: Json) -> Json:
-            if type(args := convert(call.get("args", {}))) is not dict:
+        def change(given: Json) -> Json:
+            text = dump(given)
+            check_result(args := convert(given), given, text, "arguments")
+            if type(args) is not dict:
                 raise TypeError(f"the function must return the arguments, not {show(args)}")
-            return {**call, "args": args}
+            return args
 
         self._replace(change, self._function, converts=True)
 
     def discard(self, test: typing.Callable[[dict[str, typing.Any]], object] | None = None) -> None:
         """Deletes all of the work, or only the calls for which test(args) is true."""
-
-        def change(call: Json) -> Json:
-            return call if test and not is_true(test(dict(call.get("args", {})))) else None
-
-        self._replace(change, self._function)
+        if test is not None:
+            check_function(test, "discard")
+        else:
+            self._data._chain.names.declare(Kind.FUNCTION, self._function)
+        self._replace(lambda a: None if test is None or is_true(test(a)) else a, self._function)
 
     def rename(self, new_name: str) -> None:
         """Gives the work to the function with another name."""
-        self._replace(lambda call: {**call, "call": new_name}, check_name(new_name))
+        self._data._chain.names.declare(Kind.FUNCTION, self._function, check_name(new_name))
+        self._check_idle(new_name)
+        self._replace(lambda args: args, new_name)
 
     def set_timer(
         self, key: str | None, when: datetime.datetime | Duration, args: dict[str, typing.Any]
@@ -424,7 +499,16 @@ class StoredWork:
         """Adds a task for this function, and returns its id. `args` is plain JSON."""
         return self._data._store.enqueue(self._function, self._body(args))
 
+    def _check_idle(self, function: str) -> None:
+        """The end of a conversion replaces all work of its function, and would undo any change."""
+        if function in self._data._converting:
+            raise TypeError(
+                f"the work of {function} cannot be changed during its own conversion. Do that "
+                "after update() or discard() has returned"
+            )
+
     def _body(self, args: Json) -> bytes:
+        self._check_idle(self._function)
         if type(args) is not dict:
             raise TypeError(f"the arguments of {self._function} must be a dict, not {show(args)}")
         check_plain(args)
@@ -433,16 +517,27 @@ class StoredWork:
     def _replace(
         self, change: typing.Callable[[Json], Json], new_name: str, converts: bool = False
     ) -> None:
-        store = self._data._store
-        bodies = store.read_work(self._function)
-        for id in list(bodies):
-            try:
-                if (call := change(from_text(bodies[id]))) is None:
-                    del bodies[id]
-                else:
+        """change(args) returns the new arguments, or None to discard the call."""
+        self._check_idle(self._function)
+        data, chain = self._data, self._data._chain
+        bodies = data._store.read_work(self._function)
+        chain.names.use(Kind.FUNCTION, self._function, bool(bodies))
+        data._converting.add(self._function)
+        try:
+            for id in list(bodies):
+                place = Place(b"", f"{self._function} ({id.decode(errors='replace')})")
+                try:
+                    call = from_text(bodies[id])
+                    if (args := change(call.get("args", {}))) is None:
+                        del bodies[id]
+                        continue
+                    call |= {"call": new_name, "args": args}
                     bodies[id] = changed_text(call, bodies[id]) or bodies[id]
-            except Exception as error:
-                self._data._failure = error, f"{self._function} ({id.decode(errors='replace')})"
-                raise
-        store.write_work(self._function, new_name, bodies, converts)
-        store.release_replaced()
+                except Exception as error:
+                    data._failure = error, str(place)
+                    raise
+                chain.loans.lend(Loan(place, args, dump(args), why_closed=ARGUMENTS_KEPT))
+        finally:
+            data._converting.remove(self._function)
+        data._store.write_work(self._function, new_name, bodies, converts)
+        data._store.release_replaced()

@@ -198,8 +198,10 @@ class Release:
         if self._via and self._via["version"] == version - 1:
             chain.begin_with({**chain.tables, **chain.fields, **self._via["fields"]})
         data, function = StoredData(store, chain), self._definition.migrations[version].function
+        chain.names.version = version
         try:
-            result = function(data)
+            if (result := function(data)) is None:
+                chain.loans.close_all()
         except lib.WriteFailed:
             raise
         except (Exception, SystemExit) as error:
@@ -207,6 +209,8 @@ class Release:
             raise Misfit(f"{function.__name__}{place}: {text_of(error).strip()}") from error
         if result is not None:
             raise Misfit(f"{function.__name__} has returned a value. It must change `data` instead")
+        if version == self._definition.version:
+            chain.names.check(self._definition)
         store.release_replaced()  # which also raises if this thread has been abandoned
         chain.version, self._chain = version, chain
         return b""
