@@ -165,27 +165,30 @@ export interface StoredData {
     work<Args extends object = any>(name: string): StoredWork<Args>;
 }
 
-/** The ordinary fields in a migration, like a Map. */
-export interface StoredFields extends Iterable<[string, any]> {
+/** The methods of a Map, for the fields or for a table in a migration. */
+export interface StoredMap<K, Value> extends Iterable<[K, Value]> {
+    readonly size: number;
+    get(key: K): Value | undefined;
+    has(key: K): boolean;
+    set(key: K, value: unknown): this;
+    getOrInsert(key: K, value: Value): Value;
+    getOrInsertComputed(key: K, compute: (key: K) => Value): Value;
+    delete(key: K): boolean;
+    clear(): void;
+    keys(): IteratorObject<K, undefined>;
+    values(): IteratorObject<Value, undefined>;
+    entries(): IteratorObject<[K, Value], undefined>;
+    forEach(visit: (value: Value, key: K, map: this) => void, thisArg?: unknown): void;
+}
+
+/** The ordinary fields in a migration. */
+export interface StoredFields extends StoredMap<string, any> {
     get<T = any>(name: string): T | undefined;
-    has(name: string): boolean;
-    set(name: string, value: unknown): this;
-    delete(name: string): boolean;
-    keys(): Iterable<string>;
 }
 
 /** A table in a migration, like a Map in the order of its keys. A loop reads one row at a time. It
  * also visits the rows that it inserts ahead of itself. */
-export interface StoredTable<K, Row> extends Iterable<[K, Row]> {
-    readonly size: number;
-    get(key: K): Row | undefined;
-    has(key: K): boolean;
-    set(key: K, row: unknown): this;
-    delete(key: K): boolean;
-    clear(): void;
-    keys(): Iterable<K>;
-    values(): Iterable<Row>;
-    entries(): Iterable<[K, Row]>;
+export interface StoredTable<K, Row> extends StoredMap<K, Row> {
     /** Replaces each row by what `convert` returns.
      * @throws {TypeError} if `convert` returns nothing, or changes the row and returns something
      * else than a row */

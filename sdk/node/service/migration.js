@@ -234,7 +234,33 @@ export class Attempt {
     }
 }
 
-class StoredFields extends Unassignable {
+/* The methods of a Map that follow from has(), get(), set() and entries(). */
+class StoredMap extends Unassignable {
+    getOrInsert(key, value) {
+        return this.getOrInsertComputed(key, () => value);
+    }
+
+    getOrInsertComputed(key, compute) {
+        checkPlainFunction(compute, "getOrInsertComputed");
+        if (!this.has(key)) this.set(key, compute(key));
+        return this.get(key);
+    }
+
+    forEach(visit, thisArg = undefined) {
+        checkPlainFunction(visit, "forEach");
+        for (const [key, value] of this) visit.call(thisArg, value, key, this);
+    }
+
+    [Symbol.iterator]() {
+        return this.entries();
+    }
+
+    get [Symbol.toStringTag]() {
+        return this.constructor.name;
+    }
+}
+
+class StoredFields extends StoredMap {
     #attempt;
 
     constructor(attempt) {
@@ -281,12 +307,24 @@ class StoredFields extends Unassignable {
             yield fromBytes(key.slice(FIELD.length));
     }
 
-    *[Symbol.iterator]() {
+    *values() {
+        for (const name of this.keys()) yield this.get(name);
+    }
+
+    *entries() {
         for (const name of this.keys()) yield [name, this.get(name)];
+    }
+
+    get size() {
+        return this.#attempt.store.count(...rangeOf(FIELD));
+    }
+
+    clear() {
+        for (const name of this.keys()) this.delete(name);
     }
 }
 
-class StoredTable extends Unassignable {
+class StoredTable extends StoredMap {
     #attempt;
     #name;
     #prefix;
@@ -426,10 +464,6 @@ class StoredTable extends Unassignable {
 
     *entries() {
         for (const [place, row] of this.#rows()) yield [this.#keyAt(place), row];
-    }
-
-    [Symbol.iterator]() {
-        return this.entries();
     }
 }
 

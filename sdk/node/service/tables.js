@@ -6,6 +6,7 @@
  * argument is a value of a key, and the program's text alone decides everything else: bounds and
  * the direction are methods, and only all() selects all rows.
  */
+import { types } from "node:util";
 import { Refused } from "../errors.js";
 import { encodePart, endOf, kindOf } from "./layout.js";
 import { MISSING } from "./rows.js";
@@ -356,6 +357,9 @@ export class Table extends Sorted {
 
     forEach(visit, thisArg = undefined) {
         checkFunction(visit, "forEach");
+        // Its changes after an `await` would miss the commit.
+        if (types.isAsyncFunction(visit))
+            throw new TypeError("the function for forEach() is async, but a call cannot wait");
         for (const [key, row] of this) visit.call(thisArg, row, key, this);
     }
 

@@ -116,7 +116,29 @@ test("a table behaves like a Map, in a command and in a migration", () => {
         3,
     );
     fails(() => look(box, (s) => s.t.getOrInsert(9, {})), /read-only/);
-    // MIGRATION
+    fails(() => command(box, (s) => s.t.forEach(async () => {})), /cannot wait/);
+
+    let seen;
+    const migrations = { 2: (data) => void (seen = useAsMap(data.table("t"))) };
+    const migrated = sandbox(withTable()).upgrade(withTable({}, undefined, { migrations }));
+    assert.deepEqual([seen, rows(migrated)], [expected, Object.fromEntries(map)]);
+});
+
+test("the fields of a migration have the methods of a Map", () => {
+    function migrate({ fields }) {
+        const missing = Reflect.ownKeys(Map.prototype).filter((name) => !(name in fields));
+        fields.set("a", 0).clear();
+        fields.getOrInsert("a", { n: 1 }).n++;
+        fields.getOrInsertComputed("b", (name) => ({ n: name.length }));
+        fields.forEach((value) => (value.n *= 10));
+        assert.deepEqual([missing, fields.size, fields.values().toArray().length], [[], 2, 2]);
+    }
+    const state = () => ({ a: null, b: null });
+    const box = sandbox(define(state)).upgrade(define(state, { migrations: { 2: migrate } }));
+    assert.deepEqual(
+        look(box, (s) => [s.a.n, s.b.n]),
+        [20, 10],
+    );
 });
 
 test("a search has the helpers of an iterator, and can be read again", () => {
