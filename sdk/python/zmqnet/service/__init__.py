@@ -38,6 +38,7 @@
     foreign       the fields that Node.js has created, and what Python would misread in them
     store         the record store, and the requests to the core
     methods       the decorators, and context()
+    imports       the files that a module imports
     cron          the time zone of a cron expression
     layout        the keys of the records
     records       the codecs of classes with named fields

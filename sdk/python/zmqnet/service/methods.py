@@ -20,6 +20,7 @@ from typing import Concatenate, Self
 
 from .. import _native as lib
 from .cron import Cron
+from .imports import imported_files
 from .values import HALF_PAIR, is_unicode
 
 if typing.TYPE_CHECKING:
@@ -446,6 +447,10 @@ def read_code(cls: type, names: dict[str, typing.Any]) -> Code:
     """Hashes the module with these globals, and the modules that it has imported from. They are
     read while the class is being defined, because the files may be replaced right afterwards."""
     paths = {names.get("__file__")}
+    if own_path := names.get("__file__"):
+        with contextlib.suppress(OSError):
+            source = pathlib.Path(own_path).read_bytes()
+            paths.update(imported_files(source, names.get("__package__")))
     for value in list(names.values()):
         if issubclass(type(value), (type, types.FunctionType)):
             value = sys.modules.get(value.__module__)
