@@ -36,4 +36,6 @@ function findCommand() {
     return require("node:fs").existsSync(bundled) ? bundled : "zmqnet";
 }
 
-module.exports = { addon, findCommand };
+const addonPath = `${__dirname}/zmqnet.node`;
+
+module.exports = { addon, addonPath, findCommand };

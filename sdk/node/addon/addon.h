@@ -102,6 +102,7 @@
     /* reachable.c */                                                                              \
     X(keep_reachable, keepReachable) /* array, gc, anything that must stay alive */                \
     /* watchdog.c */                                                                               \
+    X(end_process, endProcess) /* lastWords */                                                     \
     X(new_watchdog, newWatchdog)                                                                   \
     X(run_watched, runWatched) /* watchdog, run, interruptMs, fatalMs */                           \
     /* jobs.c */                                                                                   \

@@ -11,6 +11,7 @@
 
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "addon.h"
@@ -47,21 +48,27 @@ struct watchdog {
 
 static thread_local struct watchdog *busy_watchdog; /* while this thread is in a watched call */
 
-static void end_process(void)
+[[noreturn]] static void end_process(const char *last_words)
 {
-    static const char text[] =
-        "zmqnet: a command or query has exceeded `runTimeout` and cannot be interrupted, so this "
-        "process is killed. Look for a blocking call, such as execSync(), in the service\n";
-    ssize_t written = write(STDERR_FILENO, text, sizeof text - 1);
+    ssize_t written = write(STDERR_FILENO, last_words, strlen(last_words));
     (void)written;
     kill(getpid(), SIGKILL);
     _exit(128 + SIGKILL); /* the first process of a container ignores its own SIGKILL */
 }
 
+napi_value addon_end_process(napi_env env, napi_callback_info info)
+{
+    char text[512] = "";
+    napi_get_value_string_utf8(env, js_arguments(env, info).at[0], text, sizeof text, nullptr);
+    end_process(text);
+}
+
 static void tick(const struct watchdog *watchdog, struct watched_call *call)
 {
     if (call->elapsed_ms >= call->fatal_ms)
-        end_process();
+        end_process("zmqnet: a command or query has exceeded `runTimeout` and cannot be "
+                    "interrupted, so this process is killed. Look for a blocking call, such as "
+                    "execSync(), in the service\n");
     bool is_cancelled = call->is_cancelled && atomic_load(call->is_cancelled);
     if ((is_cancelled || call->elapsed_ms >= call->interrupt_ms) && watchdog->isolate) {
         call->is_interrupted = true;

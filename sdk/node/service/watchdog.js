@@ -7,6 +7,7 @@
  */
 import { createRequire } from "node:module";
 import { Worker, isMainThread } from "node:worker_threads";
+import { addonPath } from "../addon.cjs";
 import { printError } from "../errors.js";
 
 const OVERDUE_SECONDS = 15;
@@ -19,19 +20,15 @@ const LAST_WORDS =
 /* As text, so that no bundler or coverage tool changes it. It counts its own ticks, because time
  * also passes while the whole process is stopped. */
 const THREAD = `
-    const shared = require("node:worker_threads").workerData;
+    const { shared, addonPath } = require("node:worker_threads").workerData;
+    const addon = require(addonPath);
     let [last, overdueN] = [0, 0];
     setInterval(() => {
         const deadline = Atomics.load(shared, ${DEADLINE});
         const isOverdue = deadline > 0 && deadline === last && deadline <= process.hrtime()[0];
         overdueN = isOverdue && !Atomics.load(shared, ${IS_EXCUSED}) ? overdueN + 1 : 0;
         last = deadline;
-        if (overdueN < ${OVERDUE_SECONDS}) return;
-        try {
-            require("node:fs").writeSync(2, ${JSON.stringify(LAST_WORDS)});
-        } finally {
-            process.kill(process.pid, "SIGKILL");
-        }
+        if (overdueN >= ${OVERDUE_SECONDS}) addon.endProcess(${JSON.stringify(LAST_WORDS)});
     }, 1000);`;
 
 /* DEADLINE is the earliest of `deadlines`, in seconds of the monotonic clock, or 0. */
@@ -53,7 +50,8 @@ export const hasDebugger = () => isInspectedWorker || Boolean(inspector && inspe
 export function watchAttempt(ms) {
     if (hasDebugger()) return () => {};
     if (!thread) {
-        thread = new Worker(THREAD, { eval: true, workerData: shared, execArgv: [], env: {} });
+        const workerData = { shared, addonPath };
+        thread = new Worker(THREAD, { eval: true, workerData, execArgv: [], env: {} });
         thread.on("error", (error) => printError("the watchdog has failed:", error)).unref();
     }
     const deadline = process.hrtime()[0] + Math.ceil(ms / 1000) + 1;

@@ -37,6 +37,17 @@ def test_work_that_freezes_the_event_loop_kills_its_process_but_a_slow_command_d
 
 @pytest.mark.slow
 @pytest.mark.limit(180)
+@pytest.mark.needs("containers")
+def test_frozen_work_also_ends_the_first_process_of_a_container():
+    with Mesh(1, run=0) as mesh:
+        container = "unshare", "--pid", "--kill-child"
+        proc = mesh.spawn(*container, "node", nodejs.program("blocking_work.mjs"), "frozen")
+        assert proc.wait(90) == 128 + 9
+        assert len(proc.err.matching("the event loop is still blocked")) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.limit(180)
 def test_no_timer_or_task_is_lost_when_leaders_are_killed():
     with Mesh(run=0) as mesh:
         workers = {name: nodejs.member(mesh, name, "chains()") for name in mesh.names}
