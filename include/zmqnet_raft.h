@@ -457,6 +457,7 @@ struct zmqnet_raft_options {
     bool restore_other_log;
     /* Make the log from `restore` unrelated to the log of the backup, as for a staging system. By
      * default, a restored log supersedes that log, whose replicas stop if the two logs ever meet.
+     * The copy of a service runs no timers and no tasks until zmqnet_service_resume() is called.
      * All replicas of the restore must use the same value. Has no effect without `restore`. */
     bool restore_as_copy;
 
@@ -538,6 +539,8 @@ struct zmqnet_raft_options {
  *     char text[32];
  *     int n = snprintf(text, sizeof text, "%ld", value);
  *     return zmqnet_raft_copy_reply(text, (size_t)n, reply, reply_bytes);
+ *
+ * Without it, such a reply aborts a transaction, and gives ZMQNET_EREPLY for an entry or a query.
  *
  * data       `bytes` bytes. May be NULL if `bytes` is 0.
  * reply, reply_bytes  the callback's parameters, which receive the copy. The log owns the copy,

@@ -81,7 +81,7 @@ struct zmqnet_function {
     /* If not 0, the command is periodic: `execute` gets a request whose body is `name` at this
      * interval, which is 10 ms to 10 years. A failed run does not end the schedule. */
     uint64_t interval_ms;
-    bool is_internal; /* zmqnet_txn_enter() refuses ordinary callers, as for a periodic command */
+    bool is_internal; /* closed to clients, as a periodic command is; see zmqnet_txn_enter() */
 
     /* ---- for a task ---- */
 
@@ -276,9 +276,10 @@ ZMQNET_API ZMQNET_CHECKED bool zmqnet_txn_is_repeat(zmqnet_txn *txn,
 
 /* Say which declared command or query the call is, so that the call is counted under that name.
  * `query` may call this function too. An undeclared name is ignored.
- * Call it before zmqnet_txn_is_repeat().
- * Returns 0, or a code that the callback must then return: ZMQNET_CODE_INTERNAL, or
- * ZMQNET_CODE_NOT_YET if the function has a `since`. */
+ * Call it before zmqnet_txn_is_repeat(). If the service declares an internal or periodic command, a
+ * client's transaction that has not called it fails instead of committing.
+ * Returns 0, or a code that refuses the call, and that the callback should then return:
+ * ZMQNET_CODE_INTERNAL, or ZMQNET_CODE_NOT_YET if the function has a `since`. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_txn_enter(zmqnet_txn *txn, const char *name);
 
 /* Like zmqnet_txn_enter(), for a call whose body says which release has written it. The call is
@@ -296,7 +297,8 @@ struct zmqnet_stored_work {
     const char *id; /* read only; not followed by a NUL */
     size_t id_bytes;
     /* The converter may change these. What they then point to must stay valid until the converter
-     * is called again, or until zmqnet_migrate_work() returns. */
+     * is called again, or until zmqnet_migrate_work() returns. A local variable of the converter
+     * fails the attempt. */
     const char *function;
     const void *body;
     size_t body_bytes;
@@ -331,10 +333,10 @@ ZMQNET_API bool zmqnet_task_wait(zmqnet_task *task, uint32_t timeout_ms);
 
 /* ---- the service core: for operators -------------------------------------------------------- */
 
-/* The functions of this section do what `zmqnet work`, `retry`, `discard` and `reset-clock` do, for
- * a service in any language. They repeat their requests through elections, and no request is
- * applied twice. On failure, `diag` receives the problem; it may be NULL. Each function returns 0,
- * an error of zmqnet_raft_submit(), or:
+/* The functions of this section do what `zmqnet work`, `retry`, `discard`, `resume` and
+ * `reset-clock` do, for a service in any language. They repeat their requests through elections,
+ * and no request is applied twice. On failure, `diag` receives the problem; it may be NULL. Each
+ * function returns 0, an error of zmqnet_raft_submit(), or:
  * ZMQNET_ESECURITY  the client's key is not accepted, or lacks the right OPERATE
  * ZMQNET_ENOLOG     there is no such log, or it does not use the service core
  * ZMQNET_EREFUSED   the service has refused the request, for example because of an unknown id
@@ -417,6 +419,12 @@ zmqnet_service_discard_work(const struct zmqnet_operator *op,
 ZMQNET_API ZMQNET_CHECKED int zmqnet_service_reset_clock(const struct zmqnet_operator *op,
                                                          uint64_t *from_us, uint64_t *to_us,
                                                          struct zmqnet_diag *diag);
+
+/* Let a service that was restored with `restore_as_copy` run its timers and tasks. That lasts, also
+ * across restarts. It does not override the option `paused` of a replica.
+ * was_paused on success, receives whether the service was a paused copy. May be NULL. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_service_resume(const struct zmqnet_operator *op,
+                                                    bool *was_paused, struct zmqnet_diag *diag);
 
 /* ---- reading a backup ----------------------------------------------------------------------- */
 

@@ -49,6 +49,34 @@ void zn_thread_detach(pthread_t thread) { pthread_detach(thread); }
 
 void zn_thread_yield(void) { sched_yield(); }
 
+/* Under `ulimit -s unlimited`, glibc counts all free addresses below the main thread's stack as
+ * part of it, although the heap may grow there. The kernel keeps at least this much free. */
+constexpr size_t STACK_DEPTH_MAX = 128 << 20;
+
+/* If they cannot be found, the bounds are empty. */
+static struct zn_stack_bounds find_stack_bounds()
+{
+    pthread_attr_t attributes;
+    void *low = nullptr;
+    size_t bytes = 0;
+    if (pthread_getattr_np(pthread_self(), &attributes) == 0) {
+        pthread_attr_getstack(&attributes, &low, &bytes);
+        pthread_attr_destroy(&attributes);
+    }
+    return (struct zn_stack_bounds){true, (uintptr_t)low, (uintptr_t)low + bytes};
+}
+
+bool zn_stack_has_below(const void *frame, const void *data)
+{
+    const uintptr_t top = (uintptr_t)frame, at = (uintptr_t)data;
+    if (at >= top || top - at > STACK_DEPTH_MAX)
+        return false;
+    struct zn_stack_bounds *stack = &zn_this_thread.stack;
+    if (!stack->is_known)
+        *stack = find_stack_bounds();
+    return stack->low <= at && top <= stack->high;
+}
+
 void zn_mutex_lock(pthread_mutex_t *mutex) { pthread_mutex_lock(mutex); }
 
 void zn_mutex_unlock(pthread_mutex_t *mutex) { pthread_mutex_unlock(mutex); }

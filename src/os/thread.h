@@ -22,6 +22,11 @@ void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);
 void zn_thread_yield(void);
 
+/* Returns whether `data` points into the part of this thread's stack that lies below `frame`. If a
+ * function passes its __builtin_frame_address(0), that part contains the local variables of the
+ * callbacks that have returned to it. Returns false on a stack that the program has made itself. */
+[[nodiscard]] bool zn_stack_has_below(const void *frame, const void *data);
+
 /* A condition variable whose pthread_cond_timedwait() takes a zn_cond_deadline(). */
 void zn_cond_init(pthread_cond_t *cond);
 
@@ -41,6 +46,10 @@ struct zn_thread_locals {
     const void *log;       /* the innermost struct zn_callback_frame (log/actor/actor.h) */
     const void *worker;    /* the worker whose jobs this thread is running */
     uint32_t save_version; /* the version of the state that this thread is saving; 0: none */
+    struct zn_stack_bounds {
+        bool is_known;
+        uintptr_t low, high;
+    } stack;
 };
 extern thread_local struct zn_thread_locals zn_this_thread;
 

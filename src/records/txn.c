@@ -164,6 +164,13 @@ int zn_txn_fail_for_memory(zmqnet_txn *txn)
     return zn_txn_fail(txn, ZMQNET_ENOMEM, "the leader ran out of memory during the transaction");
 }
 
+int zn_txn_fail_for_local_reply(zmqnet_txn *txn)
+{
+    return zn_txn_fail(txn, ZMQNET_EABORTED,
+                       "the reply of `execute` points to a local variable, which no longer exists. "
+                       "Set the reply with zmqnet_raft_copy_reply()");
+}
+
 static int fail_for_space(zmqnet_txn *txn)
 {
     ZN_SOMETIMES(true, "a transaction is refused because the record store is full");

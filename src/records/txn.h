@@ -120,6 +120,9 @@ uint64_t zn_txn_excess_bytes(const struct zmqnet_txn *txn);
 struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply,
                              size_t reply_bytes);
 
+/* Fails a transaction whose reply points into the stack of `execute`. Returns the error. */
+int zn_txn_fail_for_local_reply(struct zmqnet_txn *txn);
+
 /* Aborts a transaction that zn_txn_end() has already ended, and frees its memory. Call it if there
  * is no memory for the transaction's entries. Returns effects that replace the result of
  * zn_txn_end(). */

@@ -56,6 +56,7 @@ struct zn_service_driver {
     struct zn_rollout_report report; /* the last status points into it */
 
     atomic_bool is_closing; /* the owner has begun to stop */
+    atomic_ullong copy_id;  /* the loop sets it before the replica can lead */
 
     pthread_mutex_t lock;   /* protects the remaining members */
     pthread_cond_t changed; /* there are orders, or the driver has stopped or is detached */
@@ -66,6 +67,7 @@ struct zn_service_driver {
     bool is_counting;       /* a read is taking the census, and owns `census` */
     bool has_fresh_census;  /* `census` is newer than `shown` */
     bool has_pending_items; /* so the census changes as time passes */
+    bool is_paused_copy;    /* at the last census */
     struct zn_census census;
 };
 
@@ -93,6 +95,7 @@ static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, con
 {
     struct zn_service_driver *driver = arg;
     driver->executing_index = request->index;
+    driver->core.copy_id = atomic_load(&driver->copy_id);
     if (request->authority == ZMQNET_AUTHORITY_TIMER) {
         zn_mutex_lock(&driver->lock);
         driver->core.declines_timers =
@@ -202,7 +205,12 @@ static void on_census_read(int status, void *arg)
         zn_core_store(&driver->core, status == 0 ? zn_log_txn(driver->raft) : NULL);
     bool is_taken = store.txn && zn_census_take(&driver->census, &store, &driver->core.release,
                                                 guess_time_us(driver));
+    struct zn_work work = {.store = store, .copy_id = atomic_load(&driver->copy_id)};
+    if (store.txn)
+        zn_work_begin(&work);
     zn_mutex_lock(&driver->lock);
+    if (store.txn)
+        driver->is_paused_copy = zn_work_is_paused(&work);
     driver->is_counting = false;
     driver->has_fresh_census = is_taken;
     driver->has_pending_items = !is_taken || driver->census.n > 0;
@@ -334,6 +342,7 @@ static uint64_t on_turn(const struct zn_extension_facts *facts, struct zn_extens
 {
     struct zn_service_driver *driver = arg;
     struct zn_scheduler *scheduler = &driver->scheduler;
+    atomic_store_explicit(&driver->copy_id, facts->copy_id, memory_order_release);
     bool has_attempt = zn_rollout_driver_turn(driver->rollout, facts, driver->is_closing, state);
     const struct zn_scheduler_facts seen = {
         .now_us = facts->now_us,
@@ -403,11 +412,11 @@ static void describe(struct zmqnet_raft_status *status, void *arg)
     struct zn_service_driver *driver = arg;
     const struct zn_release *release = &driver->core.release;
     status->uses_core = true;
-    status->paused = driver->owner.is_paused;
     zn_service_driver_report(driver, &driver->report);
     describe_rollout(status, &driver->report);
     zn_mutex_lock(&driver->lock);
     show_census(driver);
+    status->paused = driver->owner.is_paused || driver->is_paused_copy;
     uint32_t counted_n = driver->raft->calls->view.keeps_state ? driver->shown.n : 0;
     free(driver->rows);
     driver->rows = calloc(release->functions_n + counted_n + 1, sizeof *driver->rows);
@@ -481,6 +490,7 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
     core->release.arg = options->arg;
     core->release.records_bytes_max = options->records_bytes_max;
     core->clock_us = zn_clock_us;
+    core->stack_has_below = zn_stack_has_below;
     core->notes = (struct zn_notes){on_note, driver};
     zn_entropy(core->secret, sizeof core->secret);
     const struct zn_rollout_driver_options rollout = {

@@ -362,3 +362,15 @@ int zmqnet_service_reset_clock(const struct zmqnet_operator *op, uint64_t *from_
     json_decref(request);
     return rc;
 }
+
+int zmqnet_service_resume(const struct zmqnet_operator *op, bool *was_paused,
+                          struct zmqnet_diag *diag)
+{
+    json_t *reply, *request = json_pack("{ss}", "admin", "resume");
+    const int rc = ask(op, request, true, &reply, diag);
+    if (was_paused)
+        *was_paused = json_is_true(json_object_get(reply, "was_paused"));
+    json_decref(reply);
+    json_decref(request);
+    return rc;
+}

@@ -415,6 +415,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     options.replace = log->host->replace && !restored->restores;
     options.restore = log->host->restore || restored->restores ? backup.text : NULL;
     options.restore_as_copy = log->host->restore_as_copy;
+    log->now.restores_copy = options.restore && options.restore_as_copy;
     options.on_event = on_log_event;
     if (sim_is_sharded()) {
         options.create_shard = create_shard;

@@ -241,6 +241,8 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     int code;
     if (sim_work_execute(log, request, txn, reply, reply_bytes, &code))
         return code;
+    if (zmqnet_txn_enter(txn, "undeclared") != 0)
+        SIM_FAIL(CALLBACK, log->host, "is refused a command that it has not declared");
     struct sim_body *body = sim_program_receive(log->host, request->body, request->body_bytes);
     sim_note(SIM_DETAIL, log->host->name, "log %u: executes call %" PRIu64 " as entry %" PRIu64,
              log->number, body->id, request->index);

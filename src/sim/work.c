@@ -29,6 +29,7 @@
 #define RETRY "{\"admin\":\"retry\",\"state\":\"suspended\"}" /* only the first batch */
 #define RETRY_ONE "{\"admin\":\"retry\",\"ids\":[\"%.*s\"]}"
 #define RESET_CLOCK "{\"admin\":\"reset_clock\"}"
+#define RESUME "{\"admin\":\"resume\"}"
 
 /* The first byte of a body, and the second byte of the key of a record. */
 enum kind { TIMER = 'T', TASK = 'J', KEY = 'K', PERIODIC = 'P' };
@@ -426,6 +427,25 @@ void sim_work_postponed(const struct sim_host_log *log, const struct zmqnet_requ
         sim_program_receive(log->host, request->body, request->body_bytes)->may_be_aborted = true;
 }
 
+static struct {
+    enum { NO_COPIES, COPIES_PAUSED, COPIES_MAY_RUN } state;
+    uint64_t log_id[SIM_PLAIN_LOGS_MAX];
+    bool is_resumed[SIM_PLAIN_LOGS_MAX]; /* since the console last cleared it */
+} copies;
+
+void sim_work_expect_copies(void) { copies = (typeof(copies)){.state = COPIES_PAUSED}; }
+
+void sim_work_let_resume(void) { copies.state = COPIES_MAY_RUN; }
+
+static void check_copy(const struct sim_host_log *log, const struct zmqnet_request *request)
+{
+    if (log->now.restores_copy)
+        copies.log_id[log->number] = request->log_id;
+    if (request->authority == ZMQNET_AUTHORITY_TIMER && copies.state == COPIES_PAUSED &&
+        request->log_id == copies.log_id[log->number])
+        SIM_FAIL(WORK, log->host, "log %u: a copy fires a timer before it is resumed", log->number);
+}
+
 bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,
                       zmqnet_txn *txn, const void **reply, size_t *reply_bytes, int *code)
 {
@@ -433,6 +453,7 @@ bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *req
     bool is_timer = request->authority == ZMQNET_AUTHORITY_TIMER;
     if (!sim_uses_core() || (!is_timer && request->body_bytes != sizeof *ticket))
         return false;
+    check_copy(log, request);
     if (!sim_world.plan->apply_in_loop)
         sim_program_take_time(log);
     if (!is_timer) {
@@ -665,6 +686,20 @@ static void append(struct sim_host_log *log, enum zmqnet_authority authority, co
     (void)!zmqnet_raft_append_async(log->raft, body, bytes, &options, on_result, log->host);
 }
 
+static void on_resumed(const zmqnet_result *result, void *is_resumed)
+{
+    *(bool *)is_resumed |= result->status == 0 && result->code == 0;
+}
+
+static void resume_copy(struct sim_host_log *log)
+{
+    const struct zmqnet_raft_call options = {.timeout_ms = 1500,
+                                             .authority = ZMQNET_AUTHORITY_OPERATOR};
+    if (copies.state == COPIES_MAY_RUN && !copies.is_resumed[log->number])
+        (void)!zmqnet_raft_append_async(log->raft, RESUME, strlen(RESUME), &options, on_resumed,
+                                        &copies.is_resumed[log->number]);
+}
+
 /* The console has no node, so it leaves its requests for any replica to send. */
 static const char *requests[SIM_PLAIN_LOGS_MAX];
 
@@ -679,6 +714,8 @@ void *sim_work_main(void *arg)
         if (is_busy && !request && sim_one_in(8))
             request = sim_one_in(2) ? RETRY : RESET_CLOCK;
         const struct ticket ticket = ticket_of(KEY, sim_random_below(KEYS), sim_one_in(8));
+        if (is_busy || phase == QUIET)
+            resume_copy(log);
         if (request)
             append(log, ZMQNET_AUTHORITY_OPERATOR, request, strlen(request));
         else if (is_busy)
@@ -741,6 +778,7 @@ void sim_work_await_all(void)
         return;
     enum sim_load load = sim_world.load;
     phase = QUIET;
+    memset(copies.is_resumed, 0, sizeof copies.is_resumed); /* a restore may have undone that */
     sim_availability_set_load(SIM_LOAD_NO_CALLS);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         SIM_EACH_REPLICA (host)

@@ -52,6 +52,11 @@ void sim_work_check_loss(const struct sim_host_log *log, uint64_t term);
 /* The host's process is asked to stop. Unless a fault interferes, it must lose no attempt. */
 void sim_work_note_stop(const struct sim_host *host);
 
+/* Say that the logs are about to be restored as copies, which must run no work; and later, that the
+ * operator may resume them. */
+void sim_work_expect_copies(void);
+void sim_work_let_resume(void);
+
 /* At the console, after the last fault: stops all calls, and waits until each timer has fired, each
  * task is done, and the periodic command has run again. Then resumes the calls. */
 void sim_work_await_all(void);

@@ -149,6 +149,7 @@ struct sim_host_log {
         uint64_t reruns_us;
         unsigned users_n;    /* number of users of the handle `raft` outside its callbacks */
         bool is_held;        /* `save_begin` has been called, and `save` has not followed yet */
+        bool restores_copy;  /* the process has opened the log to restore it as a copy */
         bool is_ready;       /* the replica was ready at the last poll of its status */
         bool is_in_conflict; /* the last polled status reported a conflict between logs */
         uint64_t reported_records_n; /* the number of records in the last polled status */

@@ -18,7 +18,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
 {
     static const int codes[] = {0, 0, 409, ZMQNET_CODE_NOT_YET, ZMQNET_CODE_MAX, ZMQNET_ECLOSED};
     (void)arg;
-    if (request->body_bytes < 2)
+    if (zmqnet_txn_enter(txn, "any") != 0 || request->body_bytes < 2)
         return 0;
     const char *body = request->body;
     const struct zn_slice rest = {body + 2, request->body_bytes - 2};

@@ -71,12 +71,12 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     (void)reply_bytes;
     (void)arg;
     snprintf(name, sizeof name, "%.*s", (int)request->body_bytes, (const char *)request->body);
-    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++)
-        if (functions[i].run && strcmp(functions[i].name, name) == 0)
-            return zmqnet_task_enqueue(txn, name, NULL, 0, NULL);
     int code = zmqnet_txn_enter(txn, name);
     if (code != 0)
         return code;
+    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++)
+        if (functions[i].run && strcmp(functions[i].name, name) == 0)
+            return zmqnet_task_enqueue(txn, name, NULL, 0, NULL);
     if (strcmp(name, "later") == 0)
         return zmqnet_timer_set(
             txn, &(struct zmqnet_timer){

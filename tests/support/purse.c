@@ -154,13 +154,21 @@ static bool convert_deposit(struct zmqnet_stored_work *work, void *body)
     return true;
 }
 
+[[gnu::no_sanitize_address]] static bool convert_carelessly(struct zmqnet_stored_work *work, void *)
+{
+    char body[64];
+    char *volatile local = body; /* or the compiler would warn */
+    return convert_deposit(work, local);
+}
+
 static int to_cents(zmqnet_txn *txn, struct zmqnet_diag *diag, void *arg)
 {
     char body[64];
     (void)arg;
     put_number(txn, "balance", 100 * get_number(txn, "balance"));
     if (!has_fault(2, "forget"))
-        zmqnet_migrate_work(txn, "deposit", convert_deposit, body);
+        zmqnet_migrate_work(txn, "deposit",
+                            has_fault(2, "local") ? convert_carelessly : convert_deposit, body);
     return finish(txn, 2, diag);
 }
 

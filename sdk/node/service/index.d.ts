@@ -448,8 +448,8 @@ export type WorkState = WorkItem["state"] | "failing" | "future" | "any";
 /** Some items by their ids, the items of one command or task, or the items of all functions. */
 export type WorkSelection = { ids: readonly string[] } | { call: string } | { all: true };
 
-/** What `zmqnet work`, `retry`, `discard` and `reset-clock` do. These calls need a key with the
- * right `operate`, or the replica's local socket. The leader logs each change. */
+/** What `zmqnet work`, `retry`, `discard`, `resume` and `reset-clock` do. These calls need a key
+ * with the right `operate`, or the replica's local socket. The leader logs each change. */
 export interface Operator {
     /** Returns a row for each function that has stored work. */
     backlog(): Promise<BacklogRow[]>;
@@ -463,6 +463,9 @@ export interface Operator {
      * default "suspended". A running task is not interrupted.
      * @throws {Refused} if an id is unknown */
     discard(selection: WorkSelection & { state?: WorkState }): Promise<number>;
+    /** Lets a service that was restored as a copy run its timers and tasks from now on. Returns
+     * whether it was a paused copy. The option `paused` of a replica still applies. */
+    resume(): Promise<boolean>;
     /** Sets the log's time back to the clocks of the majority, and returns by how many milliseconds
      * it went back. Correct those clocks first. Timers that have fired and idempotency keys that
      * have expired are not restored. */
@@ -701,8 +704,8 @@ export interface OpenOptions extends JoinOptions {
     /** A file written by `zmqnet backup`, from which a new log is bootstrapped. The default is
      * `$ZMQNET_RESTORE`. */
     restore?: string;
-    /** Make the restored log a copy that never supersedes the original, as for staging. The default
-     * is `$ZMQNET_RESTORE_AS_COPY`. */
+    /** Make the restored log a copy that never supersedes the original, as for staging. It runs
+     * no timers or tasks until `operator.resume()`. The default is `$ZMQNET_RESTORE_AS_COPY`. */
     restoreAsCopy?: boolean;
     /** Take backups regularly. The default is `$ZMQNET_BACKUPS`, or no backups. */
     backups?: BackupSchedule;

@@ -84,6 +84,9 @@ export function makeOperator(query, command) {
             const options = checkOptions(given, ["ids", "call", "all", "state"], OPERATOR_RULES);
             return change("discard", options, options.state ?? "suspended");
         },
+        async resume() {
+            return (await command({ admin: "resume" })).was_paused;
+        },
         async resetClock() {
             const { from_us: fromUs, to_us: toUs } = await command({ admin: "reset_clock" });
             return (fromUs - toUs) / 1000;

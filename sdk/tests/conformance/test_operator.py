@@ -102,6 +102,45 @@ def test_work_that_keeps_failing_is_a_problem_that_does_not_block_a_deploy(mesh,
     wait_until(lambda: driver.query(NOTES_N) == 1, 60, "the timer fires")
 
 
+# ---- a copy ----
+
+
+def test_a_copy_is_paused_until_an_operator_resumes_it(mesh, driver):
+    def restore(name, **options):
+        driver.ask("backup", path=f"{name}.backup")
+        driver.close()
+        driver.start(SHOP, name="alpha", data_dir=name, restore=f"{name}.backup", **options).ready()
+
+    def assert_paused(notes_n):
+        mesh.reports("work_paused", remedy="zmqnet resume")
+        assert len(stored(driver)) == 2 and driver.query(NOTES_N) == notes_n
+
+    def await_notes(notes_n):
+        wait_until(lambda: not stored(driver) and driver.query(NOTES_N) == notes_n, 60, "the work")
+
+    work = timer(None, 0, NOTE), task("mail", ring(NOTE))
+    driver.start(SHOP, **ALPHA, paused=True).ready().command(*work)
+    assert driver.operator("resume") is False
+
+    restore("copy", restore_as_copy=True)
+    assert_paused(0)
+    driver.close()
+    driver.start(SHOP, name="alpha", data_dir="copy").ready()
+    assert_paused(0)
+    restore("restored")  # the backup of a paused copy
+    assert_paused(0)
+    assert driver.operator("resume") is True and driver.operator("resume") is False
+    await_notes(2)
+
+    restore("restored-again")
+    driver.command(*work)
+    await_notes(4)
+
+    restore("second-copy", restore_as_copy=True)
+    driver.command(*work)
+    assert_paused(4)
+
+
 # ---- a wrong clock ----
 
 
@@ -156,6 +195,7 @@ REQUESTS = [
     {"admin": "list", "state": "any"},
     {"admin": "list_keys"},
     {"admin": "discard", "ids": ["timer:rent"]},
+    {"admin": "resume"},
     {"admin": "reset_clock"},
     {"admin": "clear"},
     {"admin": "begin_import", "id": "a"},
@@ -204,6 +244,7 @@ def test_only_a_key_with_the_right_operate_is_an_operator(mesh, language, guarde
         "backlog": {},
         "work": {"state": "any"},
         "retry": {"all": True},
+        "resume": {},
         "reset_clock": {},
         "discard": {"ids": ["timer:rent"]},
     }

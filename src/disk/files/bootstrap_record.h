@@ -17,7 +17,10 @@
 #define ZN_ANCESTORS_MAX 16
 
 /* The logs from which a log descends by restores. ids[0] is the log whose backup was restored,
- * ids[1] is the log from which that log was restored, and so on. Unused entries are 0. */
+ * ids[1] is the log from which that log was restored, and so on. Unused entries are 0.
+ *
+ * A log that is restored as a copy descends from no real log. Its only ancestor is the complement
+ * of its own id, which marks it, and its descendants, as a copy. */
 struct zn_ancestors {
     uint64_t ids[ZN_ANCESTORS_MAX];
 };
@@ -39,12 +42,37 @@ static inline int zn_ancestors_count(const struct zn_ancestors *ancestors)
     return n;
 }
 
+static inline struct zn_ancestors zn_ancestors_of_copy(uint64_t log_id)
+{
+    return (struct zn_ancestors){{~log_id}};
+}
+
+/* Returns the id of the copy that this log is or descends from, or 0. */
+static inline uint64_t zn_identity_copy_id(const struct zn_identity *identity)
+{
+    const uint64_t *ids = identity->ancestors.ids;
+    const int n = zn_ancestors_count(&identity->ancestors);
+    const uint64_t oldest = n > 1 ? ids[n - 2] : identity->log_id;
+    return n > 0 && ids[n - 1] == ~oldest ? oldest : 0;
+}
+
+/* Returns the number of ancestors, without the mark of a copy. */
+static inline int zn_identity_real_ancestors_n(const struct zn_identity *identity)
+{
+    return zn_ancestors_count(&identity->ancestors) - (zn_identity_copy_id(identity) != 0);
+}
+
 /* Returns the ancestors of a log that is restored from a backup of `source`. */
 static inline struct zn_ancestors zn_ancestors_after_restore(const struct zn_identity *source)
 {
     struct zn_ancestors ancestors = {{source->log_id}};
     for (int i = 1; i < ZN_ANCESTORS_MAX; i++)
         ancestors.ids[i] = source->ancestors.ids[i - 1];
+    const uint64_t copy_id = zn_identity_copy_id(source);
+    if (copy_id != 0 && zn_ancestors_count(&source->ancestors) == ZN_ANCESTORS_MAX) {
+        ancestors.ids[ZN_ANCESTORS_MAX - 2] = copy_id; /* the mark must not drop out */
+        ancestors.ids[ZN_ANCESTORS_MAX - 1] = ~copy_id;
+    }
     return ancestors;
 }
 

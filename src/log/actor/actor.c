@@ -86,6 +86,23 @@ int zmqnet_raft_copy_reply(const void *data, size_t bytes, const void **reply, s
     return 0;
 }
 
+int zn_actor_query(struct zn_actor *actor, const struct zmqnet_query *query, const void **reply,
+                   size_t *reply_bytes)
+{
+    const struct zn_extension *extension = actor->extension;
+    const int code = extension
+                         ? extension->query(query, reply, reply_bytes, extension->arg)
+                         : actor->options->query(query, reply, reply_bytes, actor->options->arg);
+    if (*reply_bytes == 0 || !zn_stack_has_below(__builtin_frame_address(0), *reply))
+        return code;
+    *reply = nullptr;
+    *reply_bytes = 0;
+    if (code == ZMQNET_LATER || code == ZMQNET_CANNOT_APPLY) /* neither has a reply */
+        return code;
+    actor->careless_callback = "query";
+    return ZMQNET_EREPLY;
+}
+
 int zn_actor_may_block(const zmqnet_node *node, const char *log)
 {
     for (const struct zn_callback_frame *frame = zn_this_thread.log; frame; frame = frame->outer)

@@ -76,6 +76,9 @@ struct zn_actor {
         void *data;
         size_t capacity;
     } copied_reply;
+    /* The name of a callback that has replied with a local variable, or NULL. The callbacks' thread
+     * sets it, and the loop logs it. */
+    _Atomic(const char *) careless_callback;
 };
 
 static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
@@ -94,13 +97,8 @@ static inline uint64_t zn_actor_name_hash(const char *name)
 struct zn_program zn_actor_program(const struct zn_actor *actor);
 
 /* Calls the program's `query`, through the extension if there is one. */
-static inline int zn_actor_query(const struct zn_actor *actor, const struct zmqnet_query *query,
-                                 const void **reply, size_t *reply_bytes)
-{
-    if (actor->extension)
-        return actor->extension->query(query, reply, reply_bytes, actor->extension->arg);
-    return actor->options->query(query, reply, reply_bytes, actor->options->arg);
-}
+int zn_actor_query(struct zn_actor *actor, const struct zmqnet_query *query, const void **reply,
+                   size_t *reply_bytes);
 
 /* At the leader: returns whether a planned transfer of leadership may begin now. */
 static inline bool zn_actor_may_hand_over(const struct zn_actor *actor)

@@ -27,6 +27,7 @@ struct zn_extension_facts {
     bool is_caught_up;
     bool does_leader_execute; /* another replica leads, and reports the preference 0 */
     uint64_t log_id;          /* 0 until the replica belongs to a log */
+    uint64_t copy_id;         /* of the copy that the log is or descends from, or 0 */
     uint64_t records_bytes_max;
     /* At a leader that does not execute: the room for entries on its own disk, and on those of a
      * majority. */

@@ -99,8 +99,9 @@ static void examine_pause(struct zn_findings *f, const char *name,
              "Background jobs are paused at %s, and %" PRIu64 " %s due.", name, due.items_n,
              due.items_n == 1 ? "is" : "are");
     ZN_ADVISE(f,
-              "The leader was started with ZMQNET_PAUSED or the option `paused`, so this work does "
-              "not run: %s. Unless that is intended, restart each replica without that setting.",
+              "This work does not run: %s. If that is not intended, restart each replica without "
+              "ZMQNET_PAUSED and the option `paused`. If the service was restored as a copy, run: "
+              "zmqnet resume",
               due.functions);
 }
 

@@ -155,6 +155,8 @@ static struct zn_effects call_execute(struct zn_round *round, struct zn_state_ma
         code = options->execute(&shown, &round->txn, &reply, &reply_bytes, options->arg);
     else /* the replica that has accepted the request runs another release of the program */
         code = zn_txn_fail(&round->txn, ZMQNET_EABORTED, ZN_NO_EXTENSION_TEXT);
+    if (reply_bytes > 0 && zn_stack_has_below(__builtin_frame_address(0), reply))
+        return zn_txn_end(&round->txn, zn_txn_fail_for_local_reply(&round->txn), nullptr, 0);
     return zn_txn_end(&round->txn, code < 0 ? code : zn_application_code(code), reply,
                       reply ? reply_bytes : 0);
 }

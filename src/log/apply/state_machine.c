@@ -24,7 +24,7 @@ ZN_HOOKED(zn_state_machine_load);
 /* Hashing more of a long entry would cost a percent of an append. */
 #define HASHED_BYTES_MAX (16u << 10)
 
-int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
+int zn_state_machine_open(struct zn_state_machine *machine, struct zn_actor *actor,
                           uint32_t answers_max, uint64_t answer_bytes_max,
                           struct zn_records_quota *quota)
 {
@@ -133,6 +133,11 @@ static int call_apply(struct zn_state_machine *machine, uint64_t index,
     const void *reply = NULL;
     size_t reply_bytes = 0;
     int code = options->apply(&entry, &reply, &reply_bytes, options->arg);
+    if (reply_bytes > 0 && zn_stack_has_below(__builtin_frame_address(0), reply)) {
+        machine->actor->careless_callback = "apply";
+        reply_bytes = 0;
+        code = code == ZMQNET_CANNOT_APPLY ? code : ZMQNET_EREPLY; /* the state has changed */
+    }
     if (code == ZMQNET_CANNOT_APPLY)
         return refuse_entry(machine, reply, reply_bytes);
 

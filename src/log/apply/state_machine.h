@@ -35,7 +35,7 @@ struct zn_log_tail {
 };
 
 struct zn_state_machine {
-    const struct zn_actor *actor;
+    struct zn_actor *actor;
     const struct zmqnet_raft_options *options; /* the same as actor->options */
     struct zn_program program;                 /* the program that this replica runs; constant */
     /* The owner sets these before anything is applied or loaded. */
@@ -83,7 +83,7 @@ struct zn_state_machine {
 /* Initializes a state machine, which must be zeroed. The client sessions keep at most `answers_max`
  * results, whose replies total at most `answer_bytes_max`. Only a transactional log uses the quota.
  * Returns 0 or ZMQNET_ENOMEM. The state machine may be closed in either case. */
-int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
+int zn_state_machine_open(struct zn_state_machine *machine, struct zn_actor *actor,
                           uint32_t answers_max, uint64_t answer_bytes_max,
                           struct zn_records_quota *quota);
 void zn_state_machine_close(struct zn_state_machine *machine);

@@ -440,6 +440,7 @@ static uint64_t turn_extension(struct zn_group *group)
                         !zn_divergence_is_replaying(&group->divergence),
         .does_leader_execute = does_leader_execute(group),
         .log_id = group->bootstrap.durable.identity.log_id,
+        .copy_id = zn_identity_copy_id(&group->bootstrap.durable.identity),
         .records_bytes_max = group->limits.records_quota->bytes_max,
         /* Only a leader that executes no calls can be migrating. */
         .room_bytes = group->extension_state.executing_term == 0 ? room_of_leader(group) : 0,

@@ -405,6 +405,7 @@ struct zn_logging {
     uint64_t member_id;
     enum zmqnet_role role;
     struct zn_raft_command *configuration; /* a reference to the last logged configuration */
+    bool has_careless_callback;
 };
 
 struct zn_housekeeping {

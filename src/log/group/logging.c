@@ -179,6 +179,18 @@ void zn_logging_overload(struct zn_group *group, const struct zmqnet_raft_status
 
 /* ---- the turn ---- */
 
+static void update_careless_callback(struct zn_group *group)
+{
+    const char *callback = group->actor.careless_callback;
+    if (!callback || group->logging.has_careless_callback)
+        return;
+    group->logging.has_careless_callback = true;
+    zn_actor_log(&group->actor, ZMQNET_LEVEL_ERROR, "log.bad_reply",
+                 "callback=%s cause=\"its reply points to a local variable, so the caller gets no "
+                 "reply. Set the reply with zmqnet_raft_copy_reply()\"",
+                 callback);
+}
+
 void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness)
 {
@@ -189,6 +201,7 @@ void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft
         update_role(group, raft);
     }
     update_leader(group, raft);
+    update_careless_callback(group);
     if (!zn_group_is_frozen(group))
         zn_board_log_readiness(&group->board, &group->actor, readiness);
 }

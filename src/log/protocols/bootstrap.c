@@ -306,6 +306,8 @@ bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *r
     struct zn_identity identity = {.log_id = bootstrap->wanted.vote.attempt};
     if (!bootstrap->options.restores_as_copy)
         identity.ancestors = zn_ancestors_after_restore(&bootstrap->options.source);
+    else
+        identity.ancestors = zn_ancestors_of_copy(identity.log_id);
     zn_bootstrap_adopt(bootstrap, identity, bootstrap->options.backup_id);
     return true;
 }

@@ -57,8 +57,8 @@ struct zn_bootstrap_options {
     bool restores;
     uint64_t backup_id;        /* the id of the backup that this replica has, or 0 */
     struct zn_identity source; /* the log from which this replica's backup was taken */
-    /* The restored log is an independent copy. It gets no ancestors, so it does not supersede the
-     * source. */
+    /* The restored log is an independent copy. It does not descend from the source, so it does not
+     * supersede the source. */
     bool restores_as_copy;
     uint64_t seed; /* the seed for attempt ids; must differ between restarts */
 };

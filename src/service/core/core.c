@@ -184,15 +184,9 @@ int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void *body, siz
     return add_item(core, task, &item);
 }
 
-int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
+static int enter(struct zn_core *core, const char *name, uint32_t version, uint32_t since)
 {
-    return zmqnet_txn_enter_versioned(txn, name, 0, 0);
-}
-
-int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const char *name, uint32_t version, uint32_t since)
-{
-    struct zn_core *core = txn->core;
-    struct zn_function *function = core ? zn_release_find(&core->release, zn_slice_of(name)) : NULL;
+    struct zn_function *function = zn_release_find(&core->release, zn_slice_of(name));
     if (!function || function->kind == ZMQNET_FUNCTION_TASK)
         return 0;
     if (core->call.authority != ZMQNET_AUTHORITY_TIMER)
@@ -208,6 +202,23 @@ int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const char *name, uint32_t versi
     bool is_misread = (is_older || is_newer) && core->call.authority != ZMQNET_AUTHORITY_TIMER;
     ZN_SOMETIMES(is_misread, "a call is refused because its function has changed");
     return is_misread ? ZMQNET_CODE_NOT_YET : 0;
+}
+
+int zmqnet_txn_enter_versioned(zmqnet_txn *txn, const char *name, uint32_t version, uint32_t since)
+{
+    struct zn_core *core = txn->core;
+    if (!core)
+        return 0;
+    const int refusal = enter(core, name, version, since);
+    core->call.has_entered = true;
+    if (refusal != 0)
+        core->call.refusal = refusal;
+    return refusal;
+}
+
+int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
+{
+    return zmqnet_txn_enter_versioned(txn, name, 0, 0);
 }
 
 bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
@@ -294,6 +305,7 @@ void zn_core_begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_autho
         .work.notes = &core->notes,
         .work.now_us = now_us,
         .work.term = term,
+        .work.copy_id = core->copy_id,
         .work.first_due_us = UINT64_MAX,
     };
     txn->core = core;
@@ -351,6 +363,27 @@ static void store_outcome(struct zn_core *core, struct result *result)
         zn_keys_add(&call->work.store, &core->release.limits, &outcome, call->work.now_us);
 }
 
+/* Only zmqnet_txn_enter() can tell an internal command from the others. So a call commits only if
+ * that function has admitted it. A refusal needs no admission, as the body may be malformed. */
+static void enforce_admission(struct zn_core *core, struct result *result)
+{
+    const struct zn_core_call *call = &core->call;
+    zmqnet_txn *txn = call->work.store.txn;
+    if (result->code < 0 || (result->code > 0 && !txn->commits_on_refusal))
+        return;
+    if (call->refusal != 0) {
+        *result = (struct result){.code = call->refusal};
+        roll_back(core, result);
+    } else if (!call->has_entered && call->authority == ZMQNET_AUTHORITY_ORDINARY &&
+               core->release.has_internal && !core->release.is_of_package) {
+        *result = (struct result){
+            .code = zn_txn_fail(txn, ZMQNET_EABORTED,
+                                "the service has an internal or periodic command, so `execute` "
+                                "must call zmqnet_txn_enter() for each request"),
+        };
+    }
+}
+
 static struct result run_command(struct zn_core *core, const struct zmqnet_request *request)
 {
     struct zn_core_call *call = &core->call;
@@ -363,8 +396,12 @@ static struct result run_command(struct zn_core *core, const struct zmqnet_reque
     if (call->key_state == ZN_KEY_REPEAT) {
         result = (struct result){call->first.code, call->first.reply};
         roll_back(core, &result);
-    } else if (call->key_state == ZN_KEY_NEW) {
-        store_outcome(core, &result);
+    } else {
+        if (result.reply.n > 0 && zn_core_is_local(core, __builtin_frame_address(0), reply))
+            result = (struct result){.code = zn_txn_fail_for_local_reply(txn)};
+        enforce_admission(core, &result);
+        if (call->key_state == ZN_KEY_NEW && call->refusal == 0)
+            store_outcome(core, &result);
     }
     count(core, result.code == 0 ? txn->error : result.code, since_us);
     return result;
@@ -611,6 +648,10 @@ int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64
     } else {
         uint64_t since_us = read_clock_us(core);
         result.code = core->query(query, reply, reply_bytes, core->release.arg);
+        if (core->call.refusal != 0 && result.code == 0) { /* the program has ignored it */
+            result.code = core->call.refusal;
+            *reply_bytes = 0;
+        }
         count(core, result.code, since_us);
     }
     query->txn->core = NULL;

@@ -41,6 +41,9 @@ struct zn_core_call {
     uint64_t savepoint;           /* from before the program's first write */
     struct zn_function *function; /* under which the call is counted, or NULL */
 
+    bool has_entered; /* the program has called zmqnet_txn_enter() */
+    int refusal;      /* the code with which that function has refused the call, or 0 */
+
     /* The call is the command of a timer, and has set another timer for the same function. */
     bool continues_chain;
 
@@ -67,8 +70,11 @@ struct zn_core {
     uint64_t (*clock_us)(void); /* a monotonic clock for the counters; may be NULL */
     struct zn_notes notes;      /* may stay zero */
     unsigned char secret[16];   /* random, so that the ids of two cores differ */
+    /* zn_stack_has_below() of os/thread.h; may be NULL */
+    bool (*stack_has_below)(const void *frame, const void *data);
 
     bool declines_timers; /* a step FIRE gives its timer back. The owner sets it before a step */
+    uint64_t copy_id;     /* as in struct zn_work. The owner sets it before a call */
     /* For a step PUBLISH. The owner sets it before the step, and frees it if it is still set. */
     struct zn_tree_diff *publication;
 
@@ -118,6 +124,11 @@ void zn_core_begin_call(struct zn_core *core, zmqnet_txn *txn, enum zmqnet_autho
                         uint64_t now_us, uint64_t term);
 /* For the current call. The manifest has not been read. */
 struct zn_deploy zn_core_deploy(struct zn_core *core);
+/* Returns whether `data` points to a local variable of a callback that has returned to `frame`. */
+static inline bool zn_core_is_local(const struct zn_core *core, const void *frame, const void *data)
+{
+    return core->stack_has_below && core->stack_has_below(frame, data);
+}
 /* Fails the transaction, and returns false, unless such a timer or task may be stored. */
 bool zn_core_check_work(zmqnet_txn *txn, enum zn_work_kind kind, const char *function,
                         size_t body_bytes);

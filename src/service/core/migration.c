@@ -87,8 +87,9 @@ static void note_work(struct zn_core *core, struct zn_slice name, bool is_old, b
         zn_writer_add_word(&core->converted, zn_slice_hash(name));
 }
 
-int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_converter *convert,
-                        void *arg)
+/* It needs a frame of its own, because a converter may use the variables of the migration. */
+[[gnu::noinline]] int zmqnet_migrate_work(zmqnet_txn *txn, const char *function,
+                                          zmqnet_work_converter *convert, void *arg)
 {
     if (!txn->draft || !txn->may_write)
         return ZMQNET_ESTATE;
@@ -99,6 +100,7 @@ int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_conve
     bool was_converted = is_converted(txn->core, name);
     if (flag)
         *flag = false;
+    const void *frame = __builtin_frame_address(0);
     struct zn_item item = {0};
     while (txn->error == 0 && zn_item_next(store, "", item.id, &item)) {
         if (item.kind == ZN_WORK_PERIODIC || !zn_slice_equals(item.function, name))
@@ -107,6 +109,12 @@ int zmqnet_migrate_work(zmqnet_txn *txn, const char *function, zmqnet_work_conve
                                           item.body.at, item.body.n, .is_unconverted = false};
         if (!convert(&work, arg)) {
             zn_item_delete(store, &item);
+        } else if (zn_core_is_local(txn->core, frame, work.function) ||
+                   (work.body_bytes > 0 && zn_core_is_local(txn->core, frame, work.body))) {
+            zn_txn_fail(txn, ZMQNET_EINVAL,
+                        "the converter of %.80s has left a pointer to a local variable in the "
+                        "work. Use a buffer of the migration, and pass it as `arg`",
+                        function);
         } else if (zn_core_check_work(txn, item.kind, work.function, work.body_bytes)) {
             zn_item_unqueue(store, &item);
             item.function = zn_slice_of(work.function);
@@ -347,6 +355,7 @@ struct zn_tree_diff *zn_migration_run(struct zn_migration *migration, struct zn_
     if (run.core && diff) {
         /* The ids must differ from those that the replica's core has made at the same time. */
         memcpy(run.core->secret, migration->core->secret, sizeof run.core->secret);
+        run.core->stack_has_below = migration->core->stack_has_below;
         run.core->ids_n = UINT64_MAX / 2;
         run.deploy = zn_core_deploy(run.core);
         run.store = &run.core->call.work.store;

@@ -118,6 +118,7 @@ int zn_release_open(struct zn_release *release, const struct zmqnet_function *fu
                                 functions[i].name ? functions[i].name : "", problem);
         copy(&release->functions[i], &functions[i]);
         release->by_name[i] = &release->functions[i];
+        release->has_internal |= functions[i].is_internal || functions[i].interval_ms != 0;
     }
     release->functions_n = (uint32_t)n;
     qsort(release->by_name, n, sizeof(struct zn_function *), compare_names);

@@ -88,6 +88,7 @@ struct zn_release {
     struct zn_function *functions; /* in the order of their declaration, which gives their number */
     uint32_t functions_n;
     struct zn_function **by_name;
+    bool has_internal; /* a command is internal or periodic */
 
     /* The service is written in Python or Node.js. Its keys have no prefix (store.h), the body of a
      * periodic command is a call in JSON, and the program logs its own failures. */

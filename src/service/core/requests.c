@@ -509,6 +509,18 @@ static json_t *reset_clock(struct request *r)
     return reply;
 }
 
+static json_t *resume(struct request *r)
+{
+    const bool was_paused = zn_work_is_paused(r->work);
+    if (was_paused) {
+        r->store->txn->ignores_limit = true;
+        zn_work_resume(r->work);
+        zn_work_note(r->work, ZMQNET_LEVEL_WARN, "work.resumed",
+                     "an operator has resumed the timers and tasks of this copy");
+    }
+    return json_pack("{sb}", "was_paused", was_paused);
+}
+
 /* ---- the requests of the packages ---- */
 
 static json_t *count(struct request *r)
@@ -641,6 +653,7 @@ static const struct handler {
     {"retry", retry, true, false},
     {"discard", discard, true, false},
     {"reset_clock", reset_clock, true, false},
+    {"resume", resume, true, false},
     {"count", count, false, true},
     {"clear", clear, true, true},
     {"hold", hold, true, true},

@@ -292,7 +292,13 @@ static bool dispatch(struct zn_work *work, uint64_t flags, struct zn_slice in,
     bool has_keys_to_sweep =
         zn_keys_sweep(&work->store, work->now_us, work->release->limits.batch_max);
     zn_work_declare(work, flags & ZN_STEP_CHECKS_SCHEDULES);
-    if (!claim_due(work, flags, zn_slice_after(in, 8 * (size_t)held_n), reply, &next_us))
+    const bool is_paused = zn_work_is_paused(work);
+    if (is_paused && flags & ZN_STEP_CHECKS_SCHEDULES)
+        zn_work_note(work, ZMQNET_LEVEL_WARN, "work.paused",
+                     "this service was restored as a copy, so it runs no timers and no tasks. To "
+                     "let it run them, run: zmqnet resume");
+    if (!is_paused &&
+        !claim_due(work, flags, zn_slice_after(in, 8 * (size_t)held_n), reply, &next_us))
         return false;
     if (has_items_to_sweep || has_keys_to_sweep)
         next_us = work->now_us;

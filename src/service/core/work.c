@@ -65,6 +65,8 @@ void zn_work_begin(struct zn_work *work)
         ledger->latest_us = ZN_WORK_TIME_MAX_US;
     ledger->is_held = is_whole && is_held;
     ledger->is_sweeping = is_whole && is_sweeping;
+    if (!zn_slice_take_field(&header, &ledger->resumed_copy))
+        ledger->resumed_copy = 0;
     ledger->swept = value;
 }
 
@@ -79,7 +81,9 @@ void zn_work_end(struct zn_work *work)
     zn_writer_add_field(out, ledger->latest_us, 16, ' ');
     zn_writer_add_field(out, ledger->excused_term, 16, ' ');
     zn_writer_add_field(out, ledger->is_held, 1, ' ');
-    zn_writer_add_field(out, ledger->is_sweeping, 1, '\n');
+    zn_writer_add_field(out, ledger->is_sweeping, 1, ledger->resumed_copy != 0 ? ' ' : '\n');
+    if (ledger->resumed_copy != 0)
+        zn_writer_add_field(out, ledger->resumed_copy, 1, '\n');
     zn_writer_add(out, ledger->swept);
     struct zn_store_key key;
     zn_store_key(&work->store, &key, ZN_RECORD_LEDGER);
@@ -90,6 +94,20 @@ void zn_work_set_held(struct zn_work *work, bool is_held)
 {
     work->has_ledger_changed |= work->ledger.is_held != is_held;
     work->ledger.is_held = is_held;
+}
+
+/* A field has too few digits for the whole id. */
+static uint64_t copy_field(const struct zn_work *work) { return work->copy_id >> 16 | 1; }
+
+bool zn_work_is_paused(const struct zn_work *work)
+{
+    return work->copy_id != 0 && work->ledger.resumed_copy != copy_field(work);
+}
+
+void zn_work_resume(struct zn_work *work)
+{
+    work->ledger.resumed_copy = copy_field(work);
+    work->has_ledger_changed = true;
 }
 
 void zn_work_excuse(struct zn_work *work)

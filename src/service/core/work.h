@@ -19,6 +19,8 @@
  *      store is full. Only the texts of errors can add up, and they have a reserve.
  *   6. When the log's time has gone back, a sweep starts again every delay that began in what is
  *      now the future. A timer for an absolute time stays.
+ *   7. A log that was restored as a copy claims nothing until an operator resumes it. The ledger
+ *      names the copy that was resumed, so a copy of that copy is paused again.
  */
 #ifndef ZN_SERVICE_CORE_WORK_H
 #define ZN_SERVICE_CORE_WORK_H
@@ -32,6 +34,7 @@ struct zn_ledger {
     uint64_t excused_term; /* rule 2 */
     bool is_held;          /* no work runs, as during an import */
     bool is_sweeping;      /* rule 6 */
+    uint64_t resumed_copy; /* rule 7: a part of the copy's id, or 0 */
     struct zn_slice swept; /* the id of the last item that the sweep has examined */
 };
 
@@ -41,12 +44,13 @@ struct zn_notes {
     void *arg;
 };
 
-/* The work during one transaction. The owner sets the first five members, and zeroes the others. */
+/* The work during one transaction. The owner sets the first six members, and zeroes the others. */
 struct zn_work {
     struct zn_store store;
     const struct zn_release *release;
     const struct zn_notes *notes;
     uint64_t now_us, term;
+    uint64_t copy_id; /* of the copy that the log is or descends from, or 0 */
 
     struct zn_ledger ledger; /* valid between zn_work_begin() and zn_work_end() */
     bool has_ledger_changed;
@@ -72,6 +76,9 @@ void zn_work_finish(struct zn_work *work, const struct zn_item *item);
 /* Makes a failed or suspended item due now, with all of its attempts. */
 void zn_work_retry(struct zn_work *work, struct zn_item *item);
 void zn_work_set_held(struct zn_work *work, bool is_held);
+/* Rule 7. */
+bool zn_work_is_paused(const struct zn_work *work);
+void zn_work_resume(struct zn_work *work);
 
 /* Adds the periodic commands of the release that have no item. With `checks_schedules`, it also
  * moves the next runs whose schedules have changed. */

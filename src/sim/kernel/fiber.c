@@ -13,6 +13,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/mman.h>
 
 #include "sim/kernel/memory.h"
@@ -135,6 +136,11 @@ bool sim_fiber_resume(struct sim_fiber *fiber)
 }
 
 void sim_fiber_suspend(void) { transfer(&running->context, &scheduler); }
+
+bool sim_fiber_stack_contains(const void *data)
+{
+    return running && (uintptr_t)data - (uintptr_t)running->mapping < stack_bytes;
+}
 
 void sim_fiber_free(struct sim_fiber *fiber)
 {

@@ -16,6 +16,9 @@ void sim_fiber_suspend(void);
 /* Frees the fiber. The stack of a suspended fiber is not unwound, as after SIGKILL. */
 void sim_fiber_free(struct sim_fiber *fiber);
 
+/* Returns whether a fiber is running, and `data` points into its stack. */
+bool sim_fiber_stack_contains(const void *data);
+
 /* Sets the size of each fiber's stack, which is 1 MiB by default. Must be called before the first
  * fiber is created. */
 void sim_fiber_set_stack_bytes(size_t bytes);

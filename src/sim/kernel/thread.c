@@ -8,6 +8,7 @@
 #include "os/program.h"
 #include "os/signals.h"
 #include "os/sigterm.h"
+#include "sim/kernel/fiber.h"
 #include "sim/kernel/process.h"
 
 thread_local struct zn_thread_locals zn_this_thread;
@@ -26,6 +27,11 @@ void zn_thread_join(pthread_t thread) { sim_thread_join((uintptr_t)thread); }
 void zn_thread_detach(pthread_t thread) { (void)thread; }
 
 void zn_thread_yield(void) { sim_yield(); }
+
+bool zn_stack_has_below(const void *frame, const void *data)
+{
+    return (uintptr_t)data < (uintptr_t)frame && sim_fiber_stack_contains(data);
+}
 
 void zn_mutex_lock(pthread_mutex_t *mutex)
 {

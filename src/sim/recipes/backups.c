@@ -14,6 +14,7 @@
 #include "sim/recipes/recipes.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
 
 #define ABSENCE_MS 8000 /* long enough for an election, some appends and a backup */
 
@@ -432,6 +433,8 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
     bool is_copy = variant == AFTER_RESTORE_AS_COPY;
     SIM_EACH_REPLICA (host)
         host->restore_as_copy = is_copy;
+    if (is_copy)
+        sim_work_expect_copies();
     restore_without_old_machines(stays, is_of_shard);
     SIM_EACH_REPLICA (host)
         host->restore_as_copy = false;
@@ -467,4 +470,6 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
     sim_for_each_replica(sim_service_start);
     sim_command_wait();
     sim_world.has_unrelated_logs = false;
+    if (is_copy)
+        sim_work_let_resume();
 }

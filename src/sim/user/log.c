@@ -99,6 +99,17 @@ static struct sim_observation keep_reply(struct sim_replica *replica, int code, 
     return (struct sim_observation){code, copy};
 }
 
+/* The log sees only our copy of the reply, so its own check cannot find this bug. */
+static void check_reply(const struct sim_replica *replica, const void *frame, const char *callback,
+                        const void *reply, size_t reply_bytes)
+{
+    if (reply_bytes > 0 && zn_stack_has_below(frame, reply))
+        SIM_FAIL(CALLBACK, replica->host,
+                 "a reply points to a local variable of `%s`, which is invalid once `%s` returns. "
+                 "Set the reply with zmqnet_raft_copy_reply()",
+                 callback, callback);
+}
+
 static struct sim_observation call_query(struct sim_replica *replica, struct zmqnet_query query)
 {
     struct sim_bytes body = sim_bytes_copy(query.body, query.body_bytes);
@@ -107,6 +118,7 @@ static struct sim_observation call_query(struct sim_replica *replica, struct zmq
     query.body = body.data;
     sim_replica_enter(replica, "was answering the query %s", sim_quote(body, 0).text);
     int code = replica->release->log.query(&query, &reply, &reply_bytes, replica->state);
+    check_reply(replica, __builtin_frame_address(0), "query", reply, reply_bytes);
     sim_replica_leave(&body);
     struct sim_observation answer =
         keep_reply(replica, code, code == ZMQNET_LATER ? NULL : reply, reply_bytes);
@@ -205,6 +217,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 
     sim_replica_enter(replica, "was applying %s", name);
     int code = replica->release->log.apply(&given, reply, reply_bytes, replica->state);
+    check_reply(replica, __builtin_frame_address(0), "apply", *reply, *reply_bytes);
     sim_replica_leave(&body);
     const struct sim_observation result = keep_reply(replica, code, *reply, *reply_bytes);
     sim_bytes_free(&body);
@@ -235,8 +248,6 @@ static void on_leadership(uint64_t term, void *log)
 
 /* ---- transactions ---- */
 
-#define CALLBACK_STACK_BYTES (1u << 20) /* well within the stack of a simulated thread */
-
 static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
                    size_t *reply_bytes, void *log)
 {
@@ -250,13 +261,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
 
     sim_replica_enter(replica, "was executing %s", quote.text);
     int code = replica->release->log.execute(&given, txn, reply, reply_bytes, replica->state);
-    /* No other replica executes the request, so comparing replies would not find this bug. */
-    if (*reply_bytes > 0 &&
-        (uintptr_t)__builtin_frame_address(0) - (uintptr_t)*reply < CALLBACK_STACK_BYTES)
-        SIM_FAIL(CALLBACK, replica->host,
-                 "the reply to %s points to a local variable of `execute`, which is invalid once "
-                 "`execute` returns. Store the reply in a buffer that outlives the callback",
-                 quote.text);
+    check_reply(replica, __builtin_frame_address(0), "execute", *reply, *reply_bytes);
     sim_replica_leave(NULL); /* the reply may point into the body */
     const struct sim_observation result = keep_reply(replica, code, *reply, *reply_bytes);
     sim_bytes_free(&body);

@@ -29,7 +29,8 @@
 #define ON(verb) (1u << ZN_VERB_##verb)
 #define BACKING_UP (ON(backup) | ON(export) | ON(sql)) /* these verbs take a backup */
 #define REPAIRING (ON(retry) | ON(discard))
-#define OPERATING (ON(work) | REPAIRING | ON(reset_clock)) /* these verbs need the service core */
+/* These verbs need the service core. */
+#define OPERATING (ON(work) | REPAIRING | ON(resume) | ON(reset_clock))
 #define AT(field) offsetof(struct zn_options, field)
 #define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)

@@ -33,6 +33,7 @@
     X(work, "", 0, 0, "show the timers and tasks of a service")                                    \
     X(retry, "[ID...]", 0, INT_MAX, "retry failing or suspended timers and tasks now")             \
     X(discard, "[ID...]", 0, INT_MAX, "delete timers and tasks without running them")              \
+    X(resume, "", 0, 0, "let a copy of a service run its timers and tasks")                        \
     X(reset_clock, "", 0, 0, "set the time of a service back, after a clock was ahead")            \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, offline")          \
     X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \

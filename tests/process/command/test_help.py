@@ -23,6 +23,7 @@ VERBS = [
     "work",
     "retry",
     "discard",
+    "resume",
     "reset-clock",
     "completion",
     "version",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The subcommands work, retry, discard and reset-clock, with a service in C."""
+"""The subcommands work, retry, discard, resume and reset-clock, with a service in C."""
 
 import os
 import re
@@ -12,7 +12,7 @@ from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
 
-VERBS = ["work"], ["retry", "--all"], ["discard", "--all"], ["reset-clock"]
+VERBS = ["work"], ["retry", "--all"], ["discard", "--all"], ["resume"], ["reset-clock"]
 
 
 @pytest.mark.quick
@@ -169,6 +169,20 @@ def test_reset_clock_leaves_a_right_time_alone():
         assert "was not ahead" in log.tool("reset-clock").out
         result = log.tool("reset-clock", "--json").json
         assert result["from_us"] == result["to_us"] > 0
+
+
+def test_resume_starts_the_work_of_a_copy():
+    with Errands() as log:
+        log.run(zmqnet_paused=1)
+        log.do("task chore 1 succeed")
+        assert "not a paused copy" in log.tool("resume").out
+        log.tool("backup", "original.backup")
+        log.run(zmqnet_data="copy", zmqnet_restore="original.backup", zmqnet_restore_as_copy=1)
+        wait_until(lambda: log.procs["alpha"].err.matching("work.paused.*zmqnet resume"), 30, "it")
+        assert log.attempts() == []
+        assert log.tool("resume", "--json").json == {"v": 1, "ok": True, "was_paused": True}
+        log.wait_items("any", 0)
+        assert log.attempts() == [1]
 
 
 def test_a_key_needs_the_right_to_operate():

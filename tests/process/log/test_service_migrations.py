@@ -274,6 +274,7 @@ def test_calls_timers_and_keys_of_an_older_meaning_are_never_misread():
         assert purse.do("1 deposit 20 key") == "120 EUR"
         assert purse.attempt("2 deposit 5")["code"] == NOT_YET
         assert "deposit" in purse.refusal(2, fault="forget", release="bad")
+        assert "local variable" in purse.refusal(2, fault="local", release="worse")
 
         purse.deploy(3)
         wait_until(lambda: purse.balance() == "12300 ct", 30, "the converted timer has fired")

@@ -129,6 +129,11 @@ class Operator:
         running task is not interrupted. Raises Refused if an id is unknown."""
         return self._change("discard", ids, call, all, state)
 
+    def resume(self) -> bool:
+        """Let a service that was restored as a copy run its timers and tasks from now on. Returns
+        whether it was a paused copy. The option `paused` of a replica still applies."""
+        return bool(self._command({"admin": "resume"})["was_paused"])
+
     def reset_clock(self) -> datetime.timedelta:
         """Set the log's time back to the clocks of the majority, and return by how much it went
         back. Correct those clocks first. Delays that began in the future start again. Timers that
@@ -188,6 +193,10 @@ class AsyncOperator:
         """See Operator.discard()."""
         discard = self._operator.discard
         return await asyncio.to_thread(discard, *ids, call=call, all=all, state=state)
+
+    async def resume(self) -> bool:
+        """See Operator.resume()."""
+        return await asyncio.to_thread(self._operator.resume)
 
     async def reset_clock(self) -> datetime.timedelta:
         """See Operator.reset_clock()."""

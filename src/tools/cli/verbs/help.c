@@ -83,6 +83,9 @@ static const char *const notes[ZN_VERBS_N] = {
     [ZN_VERB_discard] =
         "\nPass either ids, --call or --all. These options and --state are never read from the\n"
         "environment. An id selects its item in any state.\n" STATES_NOTE,
+    [ZN_VERB_resume] =
+        "\nA service that was restored as a copy is paused, so that it does not repeat the work\n"
+        "of the original. To delete the stored work first, run: zmqnet discard --all --state any\n",
     [ZN_VERB_reset_clock] =
         "\nThe log's time never goes back by itself. Correct the clocks of the machines first.\n"
         "This command then sets the log's time to the clocks of the majority. Timers that\n"

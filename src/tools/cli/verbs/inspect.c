@@ -83,9 +83,8 @@ static void put_log(const struct zn_inspection *x, const struct zn_inspected_log
         zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->identity.log_id);
     else if (log->metadata.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
-    const struct zn_ancestors *ancestors = &log->identity.ancestors;
-    for (int i = 0; i < zn_ancestors_count(ancestors); i++)
-        zn_text_printf(out, "ancestor\t%016" PRIx64 "\n", ancestors->ids[i]);
+    for (int i = 0; i < zn_identity_real_ancestors_n(&log->identity); i++)
+        zn_text_printf(out, "ancestor\t%016" PRIx64 "\n", log->identity.ancestors.ids[i]);
     if (log->metadata.shards_n != 0)
         zn_text_printf(out, "shards\t%ju\n", log->metadata.shards_n);
     if (log->identity.generation != 0)
@@ -154,7 +153,7 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
     if (log->identity.generation != 0)
         zn_json_add(out, "'generation':%ju", log->identity.generation);
     zn_json_add(out, "'ancestors':[");
-    for (int i = 0; i < zn_ancestors_count(&log->identity.ancestors); i++)
+    for (int i = 0; i < zn_identity_real_ancestors_n(&log->identity); i++)
         zn_json_add(out, "%s", id_text(log->identity.ancestors.ids[i]).text);
     zn_json_add(out, "]");
     if (log->metadata.bootstrap.has_yielded)

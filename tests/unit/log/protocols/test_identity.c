@@ -236,6 +236,20 @@ TEST(former_members_neither_prevail_nor_yield)
     assert_int_equal(judge(), ZN_YIELD_SUPERSEDED);
 }
 
+TEST(a_copy_stays_a_copy_through_any_number_of_restores)
+{
+    struct zn_identity copy = {.log_id = LOG, .ancestors = zn_ancestors_of_copy(LOG)};
+    struct zn_identity original = {.log_id = SOURCE};
+    assert_int_equal(zn_identity_real_ancestors_n(&copy), 0);
+    for (uint64_t id = 1000; id < 1000 + 3 * ZN_ANCESTORS_MAX; id++) {
+        assert_int_equal(zn_identity_copy_id(&copy), LOG);
+        assert_int_equal(zn_identity_copy_id(&original), 0);
+        assert_false(zn_identity_shares_history(&copy, &original));
+        copy = (struct zn_identity){id, zn_ancestors_after_restore(&copy), 0};
+        original = (struct zn_identity){1000 * id, zn_ancestors_after_restore(&original), 0};
+    }
+}
+
 TEST(nobody_yields_to_a_copy_that_is_held_back)
 {
     start(false);
