@@ -159,6 +159,7 @@ export const SERVICE_RULES = {
     periodic: [isPlain, "a plain object with the schedule of each periodic command"],
     internal: NAMES,
     unused: NAMES,
+    removed: NAMES,
     paused: FLAG,
     ignoreFailures: FLAG,
     time: [(value) => types.isDate(value) && value.getTime() >= 0, "a Date from 1970 on"],

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
-/* The requests of an import, as a replica answers them. The service core answers all other requests
- * of an operator. docs/reference/service-protocol.md lists them. */
+/* The requests of an import and of a new worker, as a replica answers them. The service core
+ * answers all other requests of an operator. docs/reference/service-protocol.md lists them. */
 import { MeshError, Refused } from "../errors.js";
 import * as exchange from "./exchange.js";
 import { CONFLICT, INTEGER, OBJECT, STRING } from "./exchange.js";
+import { hasData } from "./renames.js";
 import { Mismatch, isPlainObject, show } from "./values.js";
 
 const MALFORMED = 400;
@@ -20,6 +21,12 @@ const optional = (request, name, rule) =>
     (request[name] ?? null) === null ? undefined : required(request, name, rule);
 
 export function answer(request, store, definition) {
+    if (request.admin === "has_data")
+        return hasData(
+            store,
+            required(request, "name", STRING),
+            optional(request, "member", STRING),
+        );
     if (request.admin !== "check_import")
         throw new Refused(MALFORMED, `there is no query ${show(request.admin)} for operators`);
     return exchange.checkEmpty(store, definition.name);
@@ -32,7 +39,9 @@ export function perform(request, store, { definition, catalog, importsOlder }, n
 
     const id = required(request, "id", STRING);
     if (action === "begin_import") {
-        const header = optional(request, "header", OBJECT);
+        const given = optional(request, "header", OBJECT);
+        const declared = optional(request, "declared", OBJECT);
+        const header = given && declared ? { ...given, declared } : given;
         return refusing(CONFLICT, "", () =>
             exchange.beginImport(store, definition, id, header, importsOlder),
         );

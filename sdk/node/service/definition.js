@@ -29,6 +29,7 @@ const OPTIONS = [
     "migrations",
     "since",
     "storedAs",
+    "removed",
 ];
 const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to the fields of other releases
 const INTERVAL_MS_MIN = 10;
@@ -286,6 +287,8 @@ export class Definition {
     tables;
     indexes;
     described;
+    /* The paths of the tables and fields that were removed on purpose. */
+    removed;
     /* Maps by name. Migrations are by version. */
     commands;
     queries;
@@ -304,6 +307,10 @@ export class Definition {
         const { name, state, commands, queries, args, migrations, storedAs = {} } = options;
         this.name = name;
         Object.assign(this, constantLayoutOf(state, storedAs));
+        this.removed = [...(options.removed ?? [])];
+        const kept = this.removed.find((path) => Object.hasOwn(this.described, path));
+        if (kept)
+            throw new TypeError(`${name} declares ${kept} as removed, but still has that name`);
         this.commands = methodsOf(commands, "command", RESERVED);
         this.queries = methodsOf(queries, "query", [...RESERVED, ...this.commands.keys()]);
         const methods = [...this.commands.keys(), ...this.queries.keys()];
@@ -319,6 +326,7 @@ export class Definition {
         for (const [name, task] of this.tasks) functions.push(name, Object.values(task));
         functions.push(JSON.stringify([[...this.periodic], options.internal, [...this.since]]));
         functions.push(Array.from(this.indexes.values(), (index) => index.identity));
+        functions.push(JSON.stringify(this.removed));
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
             hash: hash.update(JSON.stringify(this.described)).digest("hex"),

@@ -14,6 +14,7 @@ import { checkBody, checkDue } from "./deferred.js";
 import { checkConstants, checkKeys } from "./foreign.js";
 import * as layout from "./layout.js";
 import { bytesOf, fromBytes, rangeOf, splitRow, tablePrefix } from "./layout.js";
+import { declaredBy, findRefusal, suspectsOf } from "./renames.js";
 import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
 import { FORMAT, checkFormat, defaultTextOf, merge, misfit, own } from "./schema.js";
 import { readSchema, textOfSchema } from "./schema.js";
@@ -49,7 +50,7 @@ const OF_WORK = {
     error: STRING,
 };
 const MEMBERS = {
-    schema: [{ format: INTEGER, version: INTEGER, fields: OBJECT }],
+    schema: [{ format: INTEGER, version: INTEGER, fields: OBJECT }, { declared: OBJECT }],
     field: [{ name: STRING, value: ANY }],
     row: [{ table: STRING, key: ANY, value: ANY }],
     timer: [
@@ -78,9 +79,10 @@ export function countLines(world) {
  * memory. They are those that `zmqnet export` would write for this World. */
 export function* linesOfWorld(world) {
     const { store } = world;
-    const { format, version, fields } = readSchema(store);
+    const { format, version, fields, declared } = readSchema(store);
     const fieldsText = rawMember(store.get(layout.SCHEMA), "fields");
-    yield `{"type":"schema","format":${format},"version":${version},"fields":${fieldsText}}`;
+    const rest = declared ? `,"declared":${JSON.stringify(declared)}` : "";
+    yield `{"type":"schema","format":${format},"version":${version},"fields":${fieldsText}${rest}}`;
     for (const [key, text] of store.scan(...rangeOf(layout.FIELD)))
         yield `{"type":"field","name":${JSON.stringify(fromBytes(key.slice(1)))},"value":${text}}`;
     for (const name of Object.keys(fields).sort()) {
@@ -201,19 +203,24 @@ export function beginImport(store, definition, id, header, importsOlder) {
     checkEmpty(store, definition.name);
     if (header && checkLine(header) !== "schema")
         throw new Mismatch("must be a line of the type schema").at('"header"');
-    const { format = FORMAT, version = definition.version, fields = {} } = header ?? {};
-    const schema = { format, version, fields };
+    const { format = FORMAT, version = definition.version, fields = {}, declared } = header ?? {};
+    const schema = { format, version, fields, declared };
+    let suspects = [];
     checkFormat(definition.name, schema);
     checkVersion(definition, version, importsOlder);
     try {
         checkConstants(fields);
-        if (version === definition.version) schema.fields = merge(definition, schema);
+        if (version === definition.version) {
+            if (declared) suspects = suspectsOf(definition, schema);
+            schema.fields = merge(definition, schema);
+            schema.declared = declaredBy(definition);
+        }
         new Catalog(schema);
     } catch (error) {
         if (error instanceof MeshError) throw error;
         throw new Mismatch("do not match the export format").at('the "fields" of the schema');
     }
-    writeSchema(store, { ...schema, import: { id, is_export: Boolean(header) } });
+    writeSchema(store, { ...schema, import: { id, is_export: Boolean(header), suspects } });
 
     const end = performance.now() + BATCH_MS;
     for (const prefix of [...DATA, ...DERIVED]) {
@@ -226,7 +233,10 @@ export function beginImport(store, definition, id, header, importsOlder) {
 }
 
 export function finishImport(store) {
-    writeSchema(store, { ...readSchema(store), import: undefined });
+    const schema = readSchema(store);
+    const refusal = findRefusal(store, schema.import.suspects ?? []);
+    if (refusal) throw new Refused(CONFLICT, refusal);
+    writeSchema(store, { ...schema, import: undefined });
 }
 
 /* Stores the lines of an import. It throws Mismatch, or Refused for a unique index.

@@ -81,9 +81,9 @@ function refusalOf(error) {
 function describeSchema(store) {
     const text = store.get(SCHEMA);
     if (text === undefined) return "null";
-    const { format, version, import: unfinished } = JSON.parse(text);
+    const { format, version, declared, import: unfinished } = JSON.parse(text);
     const { indexes, members } = store.ask({ admin: "manifest" });
-    const rest = JSON.stringify({ import: unfinished, indexes, members }).slice(1);
+    const rest = JSON.stringify({ declared, import: unfinished, indexes, members }).slice(1);
     return `{"format":${format},"version":${version},"fields":${rawMember(text, "fields")},${rest}`;
 }
 

@@ -11,15 +11,18 @@ import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { addon } from "../addon.cjs";
+import { AUTHORITIES } from "../arguments.js";
 import { Cluster } from "../cluster.js";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { explain } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { isOutage } from "../watch.js";
+import { read } from "./calls.js";
 import { Election, SEVERAL, servicesIn, titleOf } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
+import { suspectsOf } from "./renames.js";
 import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
-import { merge } from "./schema.js";
+import { merge, misfit } from "./schema.js";
 
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
@@ -35,6 +38,27 @@ const UNFIT_CODES = ["migration_failed", "release_refused"];
 const TRANSIENT = ["EADDRINUSE", "EADDR", "ESYSTEM", "ENOFILE"]; // errors of a replica's start
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
+
+/* Only the replica that runs in the directory knows whether a suspected rename would hide data. If
+ * it does not answer, the rollout decides. */
+async function askForRefusal(definition, log, dataDir) {
+    let client;
+    try {
+        client = new Client(null, { dataDir, log });
+        const schema = JSON.parse((await client.read(SCHEMA_QUERY, { timeout: ASK_MS })).reply);
+        if (!schema?.declared || schema.version !== definition.version) return undefined;
+        const options = { timeout: ASK_MS, authority: AUTHORITIES.operator };
+        for (const [name, member, refusal] of suspectsOf(definition, schema)) {
+            const request = JSON.stringify({ admin: "has_data", name, member });
+            if (JSON.parse((await read({ client }, request, options)).reply)) return refusal;
+        }
+    } catch (error) {
+        if (!(error instanceof MeshError)) throw error;
+    } finally {
+        await client?.close();
+    }
+    return undefined;
+}
 
 /* Those of this thread that take part in an election, in the order in which they have entered. */
 const candidates = new Set();
@@ -169,8 +193,12 @@ export class Host {
         // checks again, because this copy of the schema may be out of date.
         for (const { definition, program } of this.#services) {
             const last = this.#election.schemaOfPredecessor(program);
-            if (last?.version === definition.version) merge(definition, last);
-            else if (last?.version > definition.version) throw outdated(definition, last.version);
+            if (last?.version > definition.version) throw outdated(definition, last.version);
+            if (last?.version !== definition.version) continue;
+            merge(definition, last);
+            if (!last.declared || suspectsOf(definition, last).length === 0) continue;
+            const refusal = await askForRefusal(definition, program, directory);
+            if (refusal) throw misfit(refusal);
         }
         await this.#election.enter(name ?? "", this.#programs);
         this.#checkNeighbours(); // another open() may have entered meanwhile

@@ -144,6 +144,11 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
     since?: Record<string, number>;
     /** Renames fields and tables without touching their data: `{ newName: "oldName" }`. */
     storedAs?: { [Name in keyof NoInfer<State>]?: string };
+    /** The tables and fields that the service no longer has, and whose data stays stored:
+     * `["coupons", "orders[].note"]`. A release needs this only if it also adds a name, because
+     * that would look like a rename. Keep the entries for as long as a customer may upgrade from a
+     * release that had the old names. */
+    removed?: readonly string[];
 }
 
 /** The argument of a migration: exactly what is stored, by the stored names. No default is filled
@@ -950,6 +955,8 @@ export interface Rehearsal {
     /** The size of the data after the upgrade. */
     finalBytes: number;
     limitBytes: number;
+    /** Whether that limit is only the default of this machine, which production may not have. */
+    isLimitAssumed: boolean;
     /** The tables that the release lacks, and the first rows, timers and tasks that it could not
      * use, although it would start. */
     problems: string[];
@@ -961,9 +968,11 @@ export interface Rehearsal {
  *
  * @param source a backup, an export, or the data directory of a running or stopped replica
  * @param options as for {@link open}. `unused` lists the tables that may keep their rows although
- * the definition lacks them, such as "Shop.coupons". Any other such table is a problem
+ * the definition lacks them, such as "Shop.coupons". Any other such table is a problem, unless it
+ * is in `removed`. The default of `recordsBytesMax` is the limit of the running replicas if
+ * `source` is a data directory, or else the default of this machine
  * @throws {MeshError} if the definition would be refused, or the source cannot be read
- * @throws {Failed} if a migration fails, or exceeds the size limit
+ * @throws {Failed} if a migration fails, or if a migration or a new index exceeds the size limit
  */
 export function rehearse(
     definition: Definition<any, any>,

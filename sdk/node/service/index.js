@@ -20,6 +20,7 @@
  *
  *     release       the callbacks of the service core's rollout
  *     validation    checks all stored data against a definition
+ *     renames       refuses a rename that a release does not declare
  *     migration     the stored data, as a migration sees it
  *     executor      runs each call as a transaction, and turns exceptions into outcomes
  *     admin         the requests of an import

@@ -148,7 +148,8 @@ export class ImportRequests {
 
     *#begin(header) {
         [this.#header, this.#first] = [header, this.#number];
-        yield { admin: "begin_import", id: this.#id, header };
+        const { declared, ...rest } = header ?? {}; // a leader of 0.5.0 refuses it in the header
+        yield { admin: "begin_import", id: this.#id, header: header && rest, declared };
     }
 
     /* A part is stored as UTF-8, so it must not end inside of a surrogate pair. */

@@ -116,6 +116,7 @@ class Codec {
 /* What the migrations of one attempt share. */
 export class Attempt {
     store; // of the running callback
+    schema; // from before the first migration
     /* The parts of the old schema that still describe the data, by their present names. */
     fields;
     tables;
@@ -135,6 +136,7 @@ export class Attempt {
     #blamed; // the last exception of a converter, and the record that it was given
 
     constructor(schema) {
+        this.schema = schema;
         this.beginWith(schema.fields);
     }
 

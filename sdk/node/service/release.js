@@ -3,12 +3,15 @@
  * when each callback runs. */
 import { types } from "node:util";
 import { promiseHooks } from "node:v8";
-import { CODE_FAILED, MeshError, Refused, STATUS } from "../errors.js";
+import { CODE_FAILED, MeshError, Refused, STATUS, printError } from "../errors.js";
 import { StoredIndex } from "./catalog.js";
 import { abandonContext, withContext } from "./context.js";
 import { runUntilCancelled } from "./deadline.js";
+import { checkConstants } from "./foreign.js";
 import { Attempt, StoredData, isIterator } from "./migration.js";
-import { FORMAT, checkFormat, compare, readSchema } from "./schema.js";
+import { declaredBy, findRefusal, suspectsOf } from "./renames.js";
+import { FORMAT, checkDefaults, checkFormat, merge, misfit, pathOf } from "./schema.js";
+import { readSchema, textOfSchema } from "./schema.js";
 import { WriteFailed } from "./store.js";
 import { validate } from "./validation.js";
 import { Mismatch, isA, textOf } from "./values.js";
@@ -43,6 +46,30 @@ class PendingPromises {
             if (this.#own.delete(promise)) this.n--;
         },
     });
+}
+
+/* The schema with which the definition can run on data of its own version. Throws otherwise. */
+function compare(definition, store) {
+    const { version, described } = definition;
+    const schema = readSchema(store) ?? { format: FORMAT, fields: {} };
+    checkConstants(schema.fields);
+    // A copy, because the result shares its objects with the definition.
+    const fields = JSON.parse(JSON.stringify(merge(definition, schema)));
+    for (const change of checkDefaults(store, schema.fields, definition)) {
+        // Unlike an ordinary field, a field of a row can become absent again.
+        if (change.table)
+            throw misfit(
+                `the default of ${definition.name}.${pathOf(change)} has changed. The previous ` +
+                    "release may still store rows without that field, whose value would change " +
+                    "too. Keep the old default, or store the value in a migration",
+            );
+        const { default: value, optional } = described[change.name];
+        Object.assign(fields[change.name], { default: value, optional });
+    }
+    const refusal = findRefusal(store, suspectsOf(definition, schema));
+    if (refusal && schema.declared) throw misfit(refusal);
+    if (refusal) printError(`${refusal}. The release is accepted, because that removal may be old`);
+    return textOfSchema({ ...schema, version, fields, declared: declaredBy(definition) });
 }
 
 export class Release {
@@ -93,8 +120,9 @@ export class Release {
     #dispatch(job, store) {
         if (job.name === "compare") return compare(this.#definition, store);
         if (job.name === "migrate") return this.#migrate(job.number, store);
+        // The stored `declared` says nothing about `via`, whose own data is checked too.
         if (job.name === "validate")
-            return validate(this.#definition, Object.assign(this.#attempt, { store }));
+            return validate(this.#definition, Object.assign(this.#attempt, { store }), !this.#via);
         const index = new StoredIndex({ id: job.number, declaration: String(job.declaration) });
         return Buffer.from(index.build(store, job.cursor.toString("latin1")), "latin1");
     }

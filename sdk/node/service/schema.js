@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The stored schema, and whether a definition fits it. The service core stores the schema. */
-import { STATUS, errorOf, printError } from "../errors.js";
-import { checkConstants, checkKeys } from "./foreign.js";
+import { STATUS, errorOf } from "../errors.js";
+import { checkKeys } from "./foreign.js";
 import { FIELD, SCHEMA, bytesOf, rangeOf, splitRow, tablePrefix } from "./layout.js";
 import { canonicalJson, isPlainObject, stepOf } from "./values.js";
 
@@ -14,8 +14,8 @@ export const IMPORTING =
 export const readSchema = (store) => JSON.parse(store.get(SCHEMA) ?? "null");
 
 /* Leaves out the further members that a schema of 0.4.0 has. */
-export const textOfSchema = ({ version, fields, import: unfinished }) =>
-    JSON.stringify({ format: FORMAT, version, fields, import: unfinished });
+export const textOfSchema = ({ version, fields, declared, import: unfinished }) =>
+    JSON.stringify({ format: FORMAT, version, fields, declared, import: unfinished });
 
 /* For names that the program has chosen, such as "constructor". */
 export const own = (object, name) => (Object.hasOwn(object, name) ? object[name] : undefined);
@@ -60,10 +60,11 @@ export function checkFormat(name, schema) {
 
 /* The stored fields, with those that the definition adds. The data must have the definition's
  * version. Throws if the definition would misread the data, except because of a changed default. */
-export function merge({ name, described }, schema) {
+export function merge({ name, described, removed = [] }, schema) {
     checkFormat(name, schema);
     const stored = Object.keys(schema.fields);
-    if (stored.length > 0 && !stored.some((field) => Object.hasOwn(described, field)))
+    const isKnown = (field) => Object.hasOwn(described, field) || removed.includes(field);
+    if (stored.length > 0 && !stored.some(isKnown))
         throw misfit(
             `${name} shares no field with the stored data, which has ${stored.join(", ")}. ` +
                 "If this is another service, give it its own name or data directory. If you have " +
@@ -121,39 +122,4 @@ export function checkDefaults(store, storedFields, { name, described }) {
         );
     }
     return changes;
-}
-
-/* A release that adds a table, and lacks a table with rows, has probably renamed that table. */
-function warnOfRenames(store, stored, { name, described }) {
-    const tablesOnlyIn = (one, other) =>
-        Object.keys(one).filter((table) => isTable(one[table]) && !own(other, table));
-    const hasRows = (table) => store.count(...rangeOf(tablePrefix(table))) > 0;
-    for (const added of tablesOnlyIn(described, stored))
-        for (const old of tablesOnlyIn(stored, described).filter(hasRows))
-            printError(
-                `${name}.${added} is new, so it starts without data, and the data of ${old} is ` +
-                    "no longer used. If this is a rename, use `storedAs`",
-            );
-}
-
-/* The schema with which the definition can run on data of its own version. Throws otherwise. */
-export function compare(definition, store) {
-    const { version, described } = definition;
-    const schema = readSchema(store) ?? { format: FORMAT, fields: {} };
-    checkConstants(schema.fields);
-    // A copy, because the result shares its objects with the definition.
-    const fields = JSON.parse(JSON.stringify(merge(definition, schema)));
-    for (const change of checkDefaults(store, schema.fields, definition)) {
-        // Unlike an ordinary field, a field of a row can become absent again.
-        if (change.table)
-            throw misfit(
-                `the default of ${definition.name}.${pathOf(change)} has changed. The previous ` +
-                    "release may still store rows without that field, whose value would change " +
-                    "too. Keep the old default, or store the value in a migration",
-            );
-        const { default: value, optional } = described[change.name];
-        Object.assign(fields[change.name], { default: value, optional });
-    }
-    warnOfRenames(store, schema.fields, definition);
-    return textOfSchema({ ...schema, version, fields });
 }

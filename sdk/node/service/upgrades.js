@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { addon } from "../addon.cjs";
 import { SERVICE_RULES, checkOptions, checkRequired } from "../arguments.js";
-import { MeshError, STATUS, errorOf } from "../errors.js";
+import { Failed, MeshError, STATUS, errorOf } from "../errors.js";
 import { reword } from "../explain.js";
 import { Client } from "../nodes.js";
 import { readBackup, readRecords } from "./backups.js";
@@ -23,6 +23,10 @@ import { invalidRows, invalidWork, storedFieldNames, storedTableNames } from "./
 import { isPlainObject, tryValidate } from "./values.js";
 
 const PROBLEMS_MAX = 10;
+const STATUS_MS = 2000;
+export const ASSUMED =
+    "that limit is assumed from the memory of this machine. If production has another one, pass " +
+    "it as `recordsBytesMax`";
 /* A file that starts like this is meant as an export, and not as a backup. */
 const START_OF_TEXT = /^((\xef\xbb\xbf)?\s*[{[]|\xff\xfe|\xfe\xff)/;
 
@@ -34,7 +38,10 @@ function checkDefinition(definition, caller) {
 function loadExport(definition, path) {
     const loader = new WorldLoader(definition);
     for (const line of linesOfFile(path)) loader.add(line);
-    return loader.end();
+    const world = loader.end();
+    // An export has no indexes, so any index may be new. The import has filled them.
+    if (definition.indexes.size > 0) world.indexedBytes = world.bytes;
+    return world;
 }
 
 /* What a release that has started would still fail at. Without a migration, nothing has checked the
@@ -58,11 +65,12 @@ function* problemsOf(world, definition) {
 /* Yields a sentence for each of the paths of data that the release would ignore, as after a rename
  * without `storedAs`. */
 function* unknownProblems(paths, definition, unused = []) {
-    for (const path of paths.map((path) => `${definition.name}.${path}`))
+    const undeclared = paths.filter((path) => !definition.removed.includes(path));
+    for (const path of undeclared.map((path) => `${definition.name}.${path}`))
         if (!unused.includes(path))
             yield (
                 `${path} is stored, but unknown. If it was renamed, use \`storedAs\`. ` +
-                "Otherwise delete it in a migration, or list it in `unused`"
+                "Otherwise delete it in a migration, or list it in `removed`"
             );
 }
 
@@ -120,23 +128,66 @@ export async function copyOf(definition, source, program) {
     return stat && isExport(source) ? loadExport(definition, source) : readBackup(source, program);
 }
 
-/* `servicesN` services share the memory, unless they have their own limits. */
-export function rehearseOn(world, definition, { recordsBytesMax, unused }, servicesN) {
-    const limitBytes = recordsBytesMax ?? Math.floor(addon.defaultRecordsLimit() / servicesN);
+export const sizeText = (bytes) =>
+    bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+
+/* The lowest limit of the replicas that answer through a data directory. Any of them may lead. */
+async function runningLimit(dataDir, log) {
+    if (!fs.statSync(dataDir).isDirectory()) return undefined;
+    let client;
+    try {
+        client = new Client(null, { dataDir, log });
+        const ask = ({ name }) => client.status(name, { timeout: STATUS_MS });
+        const answers = await Promise.allSettled(client.peers().replicas.map(ask));
+        const logs = answers.flatMap(({ value }) => value?.logs ?? []);
+        const limits = logs.filter(({ name }) => name === log).map((own) => own.recordsBytesMax);
+        return limits.filter(Boolean).sort((a, b) => a - b)[0];
+    } catch (error) {
+        if (!(error instanceof MeshError)) throw error;
+        return undefined;
+    } finally {
+        await client?.close();
+    }
+}
+
+/* Returns { limitBytes, isLimitAssumed, origin }, where `origin` is for an error. `servicesN`
+ * services share the memory, unless they have their own limits. */
+export async function limitOf(source, program, givenBytes, servicesN) {
+    const limitBytes = givenBytes ?? (await runningLimit(source, program));
+    const origin = givenBytes ? "" : "; that limit is from a running replica";
+    if (limitBytes) return { limitBytes, isLimitAssumed: false, origin };
+    const defaultBytes = Math.floor(addon.defaultRecordsLimit() / servicesN);
+    return { limitBytes: defaultBytes, isLimitAssumed: true, origin: `; ${ASSUMED}` };
+}
+
+export function rehearseOn(world, definition, { limitBytes, isLimitAssumed, origin }, unused) {
     const { version } = readSchema(world.store);
-    world.setLimit(limitBytes);
+    const [hasMigrations, bytesBefore] = [version < definition.version, world.bytes];
+    if (hasMigrations) world.setLimit(limitBytes); // otherwise an index may show its full size
     const [startedAt, residentBytes] = [performance.now(), process.memoryUsage.rss()];
     new Sandbox(definition, world);
     const duration = performance.now() - startedAt;
+    // The final size would be too low, because a replaced index stays until the deploy has ended.
+    if (!hasMigrations && world.indexedBytes > limitBytes) {
+        const from = bytesBefore < world.indexedBytes ? ` from ${sizeText(bytesBefore)}` : "";
+        throw new Failed(
+            `the new indexes would grow the store${from} to ${sizeText(world.indexedBytes)}, but ` +
+                `the limit is ${sizeText(limitBytes)}${origin}. Commands that add data would ` +
+                "fail from the upgrade of the first machine on. Delete records, or raise " +
+                "`recordsBytesMax` at every machine, before you add the indexes",
+            STATUS.EREFUSED,
+        );
+    }
     const hidden = lacking(definition, storedTableNames(world.store));
     return {
         fromVersion: version,
         toVersion: definition.version,
         // Without a migration, the previous release serves while the new indexes are built.
-        pause: version < definition.version ? duration : 0,
+        pause: hasMigrations ? duration : 0,
         peakMemoryBytes: Math.max(0, 1024 * process.resourceUsage().maxRSS - residentBytes),
         finalBytes: world.bytes,
         limitBytes,
+        isLimitAssumed,
         problems: [
             ...unknownProblems(hidden, definition, unused),
             ...summarize(problemsOf(world, definition)),
@@ -148,9 +199,11 @@ export async function rehearse(definition, source, given) {
     checkDefinition(definition, "rehearse");
     checkRequired({ path: source });
     const options = checkOptions(given, ["program", "recordsBytesMax", "unused"], SERVICE_RULES);
-    const world = await copyOf(definition, source, options.program || definition.name);
+    const program = options.program || definition.name;
+    const world = await copyOf(definition, source, program);
     const servicesN = Math.max(1, servicesIn(source).length);
-    return rehearseOn(world, definition, options, servicesN);
+    const limit = await limitOf(source, program, options.recordsBytesMax, servicesN);
+    return rehearseOn(world, definition, limit, options.unused);
 }
 
 /* ---- checkUpgrades() ---- */

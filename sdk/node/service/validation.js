@@ -6,6 +6,7 @@ import { storedArguments } from "./deferred.js";
 import { checkConstants } from "./foreign.js";
 import { FIELD, TABLE, bytesOf, endOf, fromBytes } from "./layout.js";
 import { rangeOf, splitRow, tablePrefix } from "./layout.js";
+import { checkMigrated, declaredBy } from "./renames.js";
 import { Rows, encodeKey } from "./rows.js";
 import { checkDefaults, misfit, own, readSchema, rowFieldsOf, textOfSchema } from "./schema.js";
 import { Mismatch, at, isPlainObject } from "./values.js";
@@ -99,7 +100,7 @@ function validateTable(store, catalog, type, old) {
 }
 
 /* Throws unless the definition can use the migrated data. Returns the text of the new schema. */
-export function validate(definition, attempt) {
+export function validate(definition, attempt, checksRenames) {
     const { store } = attempt;
     const [fieldNames, tableNames] = [storedFieldNames(store), storedTableNames(store)];
     checkKinds(definition, fieldNames, tableNames);
@@ -123,20 +124,33 @@ export function validate(definition, attempt) {
     for (const type of definition.tables.values())
         fields[type.storedName] = validateTable(store, catalog, type, own(old, type.storedName));
     for (const problem of invalidWork(itemsIn(store), definition)) throw misfit(problem);
+    if (checksRenames) {
+        const remains = [
+            ...fieldNames.map((name) => [name, attempt.describe(name)]),
+            ...tableNames.map((name) => [name, attempt.describe(name, true)]),
+        ];
+        checkMigrated(store, definition, attempt.schema, Object.fromEntries(remains));
+    }
 
     // Data that the definition lacks stays in exports, and its name cannot get another meaning.
     for (const name of fieldNames) if (!own(fields, name)) fields[name] = attempt.describe(name);
     for (const name of tableNames.filter((name) => !own(fields, name))) {
-        printError(
-            `after the migration, the table ${name} has rows, but ${definition.name} does not ` +
-                "have that table. If that is not intended, check the names of the tables in the " +
-                "migration",
-        );
+        if (!definition.removed.includes(name))
+            printError(
+                `after the migration, the table ${name} has rows, but ${definition.name} does ` +
+                    "not have that table. If that is not intended, check the names of the " +
+                    "tables in the migration",
+            );
         fields[name] = attempt.describe(name, true);
     }
     checkConstants(fields);
     // An unfinished import cannot continue, because the rest of its file has the old version.
     const unfinished = readSchema(store)?.import;
-    const { version } = definition;
-    return textOfSchema({ version, fields, import: unfinished && { ...unfinished, id: "" } });
+    const [{ version }, declared] = [definition, declaredBy(definition)];
+    return textOfSchema({
+        version,
+        fields,
+        declared,
+        import: unfinished && { ...unfinished, id: "" },
+    });
 }

@@ -15,6 +15,8 @@ export class World {
     store;
     /* Of the backup, if there is one. */
     program;
+    /* The size of the records after the last batch of an index, or 0. */
+    indexedBytes = 0;
     #native;
     #reader;
 
@@ -52,10 +54,15 @@ export class World {
                 store.end();
             }
         };
+        const run = inStore(described, "run");
         const handlers = {
             execute: inStore(executor, "execute"),
             query: inStore(executor, "query"),
-            rollout: inStore(described, "run"),
+            rollout: (job) => {
+                const outcome = run(job);
+                if (job.name === "buildIndex") this.indexedBytes = this.bytes;
+                return outcome;
+            },
             nextTime: (question) => executor.nextTime(question),
         };
         const release = [addon.joinWorld(this.#native, functions, described?.options), handlers];

@@ -404,9 +404,12 @@ test("old rows are also migrated by way of each later release", () => {
 });
 
 test("a table that the release lacks is a problem unless it is listed as unused", async () => {
-    filled(tiered("t"), {}).save("releases/1.json");
-    for (const migrations of [{}, { 2: (data) => data.renameTable("typo", "u") }]) {
-        const Next = tiered("u", undefined, migrations);
+    filled(
+        withTable({}, () => ({ n: 0 })),
+        {},
+    ).save("releases/1.json");
+    for (const migrations of [{}, { 2() {} }]) {
+        const Next = define(() => ({ n: 0 }), { migrations });
         assert.match(String((await rehearse(Next, "releases/1.json")).problems), /S.t is stored/);
         assert.throws(() => checkUpgrades(Next, "releases"), /S.t is stored/);
         const options = { unused: ["S.t"] };
@@ -415,11 +418,10 @@ test("a table that the release lacks is a problem unless it is listed as unused"
     }
 });
 
-test("a release that hides the rows of a table is warned", (t) => {
+test("a migration that leaves the rows of a removed table is warned", (t) => {
     const printed = t.mock.method(console, "error", () => {});
-    filled(tiered("t"), {}).upgrade(tiered("u"));
-    assert.match(printed.mock.calls.at(-1).arguments[0], /S.u is new.*the data of t/);
-    filled(tiered("t"), {}).upgrade(tiered("u", undefined, { 2() {} }));
+    const more = () => ({ n: 0 });
+    filled(withTable({}, more), {}).upgrade(define(more, { migrations: { 2() {} } }));
     assert.match(printed.mock.calls.at(-1).arguments[0], /the table t has rows/);
 });
 

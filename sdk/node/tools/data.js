@@ -11,7 +11,7 @@ import { start } from "../service/opening.js";
 import { routesTo, startCommand } from "../service/reports.js";
 import { readSchema } from "../service/schema.js";
 import { Sandbox, WorldLoader } from "../service/testing.js";
-import { copyOf, rehearseOn } from "../service/upgrades.js";
+import { ASSUMED, copyOf, limitOf, rehearseOn, sizeText } from "../service/upgrades.js";
 import { Mismatch } from "../service/values.js";
 import { print, progress, say, withCommas } from "./output.js";
 
@@ -103,16 +103,14 @@ async function sendLines(lines, target) {
 
 /* ---- rehearse ---- */
 
-const sizeText = (bytes) =>
-    bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
-
 export async function rehearse(target, { source, unused }) {
     const { definition, definitions, recordsBytesMax } = target;
     const world = await copyOf(definition, source, target.name);
     await print(`the data has version ${readSchema(world.store).version} (${summaryOf(world)})`);
+    const limit = await limitOf(source, target.name, recordsBytesMax, definitions.length);
     let result;
     try {
-        result = rehearseOn(world, definition, { recordsBytesMax, unused }, definitions.length);
+        result = rehearseOn(world, definition, limit, unused);
     } catch (error) {
         throw reworded(error, `the deploy would fail: ${error.message}`);
     }
@@ -123,6 +121,7 @@ export async function rehearse(target, { source, unused }) {
     await print(
         `final size: ${sizeText(result.finalBytes)} of at most ${sizeText(result.limitBytes)}`,
     );
+    if (result.isLimitAssumed) await print(ASSUMED);
     for (const problem of result.problems) await print(problem);
     if (result.problems.length > 0) throw new MeshError("this release does not fit the data");
     await print("this release can read all records, and has the functions of all timers and tasks");

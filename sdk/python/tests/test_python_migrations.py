@@ -4,6 +4,7 @@
 import datetime
 import json
 import re
+import sys
 import textwrap
 
 import pytest
@@ -81,7 +82,8 @@ def test_a_migration_sees_exactly_what_is_stored_and_unchanged_rows_keep_their_b
     old = Sandbox(row_release("a: int; f: float; gone: str = ''", "n: int = 0\n m: int = 0"))
     put_row(old, 0, 2**80, 1e-7, "kept")
     do(old, lambda s: setattr(s, "m", 1))
-    old = old.upgrade(row_release("a: int; f: float; b: int = 3", "n: int = 0\n m: int = 0"))
+    for row in "a: int; f: float", "a: int; f: float; b: int = 3":
+        old = old.upgrade(row_release(row, "n: int = 0\n m: int = 0"))
     code = """
         assert dict(t) == {0: dict(a=2**80, f=1e-7, gone="kept")} and dict(data.fields) == dict(m=1)
         t.update(lambda row: row)
@@ -374,14 +376,46 @@ def test_check_upgrades_migrates_old_rows_that_have_passed_through_a_later_relea
     check_upgrades(renaming("t.update(lambda row: {'tier': 'basic', **row})"), tmp_path)
 
 
-@pytest.mark.parametrize("more", ["", migration("data.rename_table('typo', 'u')")])
+@pytest.mark.parametrize("more", ["", migration("pass")])
 def test_a_rehearsal_reports_a_table_that_the_release_lacks(tmp_path, more, caplog):
     priced("n: int = 0").save(path := tmp_path / "1.json")
-    cls = row_release(PLAIN, "n: int = 0" + more, "u: Table[int, R] = zmqnet.table()")
+    cls = define("class S:\n n: int = 0" + more)
     result = zmqnet.rehearse(cls, path)
     assert "S.t is stored" in result.problems[0] and "can read all" not in str(result)
     assert ("the table t has rows" in caplog.text) == (result.to_version == 2)
     assert not zmqnet.rehearse(cls, path, unused=["S.t"]).problems
+
+
+def paying(card, bank="", more=""):
+    """The records are nested in a list, a union and an ordinary field."""
+    source = f"@dataclass\nclass Card:\n kind: typing.Literal['card'] = 'card'; {card}\n"
+    source += f"@dataclass\nclass Bank:\n kind: typing.Literal['bank'] = 'bank'; {bank}\n"
+    union = "Card | Bank" if bank else "Card"
+    return define(f"{source}class S:\n paid: list[{union}] = field(default_factory=list)\n {more}")
+
+
+def test_an_undeclared_rename_in_a_nested_record_is_refused():
+    sandbox = Sandbox(paying("note: str = ''"))
+    do(sandbox, lambda s: s.paid.append(sys.modules["release"].Card(note="gift")))
+    sandbox = sandbox.upgrade(paying("note: str = ''", "iban: str = ''"))  # a record without note
+    for more in "", migration("pass").replace("t = data.table('t')", "pass"):
+        with pytest.raises(zmqnet.Error, match=r'S.paid\[\].memo is new.*Removed\("paid\[\].note"'):
+            sandbox.upgrade(paying("memo: str = ''", "iban: str = ''; note: str = ''", more))
+    sandbox = sandbox.upgrade(paying("pass", "iban: str = ''; bic: str = ''"))
+    assert look(sandbox.upgrade(paying("note: str = ''")), lambda s: s.paid[0].note) == "gift"
+
+
+def test_copied_rows_may_keep_a_removed_field_but_not_a_renamed_one():
+    copy = migration("for key, row in t.items(): data.table('u')[key] = row\ndata.drop_table('t')")
+
+    def copying(row):
+        return row_release(row, copy, "u: Table[int, R] = zmqnet.table()")
+
+    sandbox = priced()
+    with pytest.raises(Failed, match=r"S.u\[\].cost is new, and this release lacks S.u\[\].price"):
+        sandbox.upgrade(copying("name: str; cost: str = '0'"))
+    sandbox = sandbox.upgrade(row_release("name: str"))
+    assert look(sandbox.upgrade(copying("name: str; cost: str = '0'")), lambda s: len(s.u)) == 2
 
 
 def test_a_rehearsal_reports_the_costs_and_applies_the_size_limit(tmp_path):

@@ -1384,17 +1384,6 @@ def test_a_rename_keeps_the_stored_name_and_the_index():
     assert look(old, lambda s: (s.i.first(8).a, s.n)) == (8, 1)
 
 
-def test_a_rename_without_the_stored_name_causes_a_warning(caplog):
-    old_class = row_release("a: int; price: str = '0'")
-    Sandbox(old_class).upgrade(row_release("a: int; cost: str = '0'; n: int = 0"))
-    Sandbox(old_class).upgrade(row_release("a: int; price: str = '0'; note: str = ''")).upgrade(
-        old_class
-    )
-    assert [record.getMessage()[:17] + record.getMessage()[-17:] for record in caplog.records] == [
-        'S.t[].cost is newStoredAs("price")'
-    ]
-
-
 def enum_release(members, base="enum.Enum", annotation="E"):
     return f"class E({base}):\n {members}\nclass S:\n f: list[{annotation}] = field(default_factory=list)"
 

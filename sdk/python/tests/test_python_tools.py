@@ -7,6 +7,7 @@ import sys
 import types
 
 import pytest
+from test_python_sandbox import define, do
 
 from support import env, python
 from support.disks import flip
@@ -63,6 +64,7 @@ class Club:
 NEW = "".join(line for line in OLD.splitlines(True) if "# old" not in line).replace(
     "fee: int\n", "fee: typing.Annotated[int, pydantic.Field(ge=0)]\n    is_new: bool = False\n"
 )
+NEW += '    removed = zmqnet.Removed("members[].note")\n'
 MIGRATION = """
     @zmqnet.migration(2)
     def double(data: zmqnet.StoredData) -> None:
@@ -145,6 +147,16 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
 def test_an_invalid_line_is_named(tmp_path, line, text):
     with pytest.raises(zmqnet.Error, match=f"line 3.*{text}.*Nothing was imported"):
         load(tmp_path, [ADA.encode(), b"", line.encode(errors="surrogateescape")], club(NEW))
+
+
+def test_an_import_refuses_an_undeclared_rename(tmp_path):
+    old, new = (f"class S:\n n: int = 0\n {name}: int = 0" for name in ("last_id", "last_order"))
+    do(sandbox := Sandbox(define(old)), lambda s: setattr(s, "last_id", 7))
+    sandbox.save(tmp_path / "saved.json")
+    lines = (tmp_path / "saved.json").read_bytes().splitlines()
+    with pytest.raises(zmqnet.Error, match="S.last_order is new, .*Nothing was imported"):
+        load(tmp_path, lines, define(new))
+    load(tmp_path, lines, define(f"{new}\n removed = zmqnet.Removed('last_id')"))
 
 
 @pytest.mark.limit(180)

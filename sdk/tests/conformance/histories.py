@@ -20,6 +20,8 @@ class Release:
     indexes: list = dataclasses.field(default_factory=list)
     settings: dict = dataclasses.field(default_factory=dict)  # the default of each ordinary field
     migrations: list = dataclasses.field(default_factory=list)  # each is a list of operations
+    removed: list = dataclasses.field(default_factory=list)  # the paths of removed row fields
+    filled: list = dataclasses.field(default_factory=list)  # the fields that a migration has filled
     argument: str = "n"  # of the timer's command
     since: int = 0
 
@@ -143,6 +145,7 @@ class History:
         table, name, _, _ = self._field(needs_default=True)
         if name:
             self._forget_field(table, name)
+            self._release.removed.append(f"{table}[].{name}")
             self.abandoned_fields |= {name} & self._migrated_fields
 
     def _add_index(self):
@@ -161,6 +164,7 @@ class History:
     def _fill(self, table, name, default):
         if default is not REQUIRED:
             self._migrate("fill", table, name, default)
+            self._release.filled.append(name)
             self._migrated_fields.add(name)
 
     def _retype(self):
@@ -215,6 +219,8 @@ class History:
             tables[new] = tables.pop(table)
         indexes = self._release.indexes
         indexes[:] = [(new if t == table else t, f, u) for t, f, u in indexes]
+        removed = self._release.removed
+        removed[:] = [path.replace(f"{table}[]", f"{new}[]") for path in removed]
 
     def _drop_table(self):
         if len(self._release.tables) > 1:
@@ -245,6 +251,7 @@ def python_source(release):
         for name, (type_, default) in fields.items():
             lines += [f"    {name}: {type_}" + ("" if default is REQUIRED else f" = {default!r}")]
     lines += ["@dataclass", "class App:", "    fired: int = 0"]
+    lines += [f"    removed = zmqnet.Removed(*{release.removed})"]
     lines += [f"    {name}: int = {default}" for name, default in release.settings.items()]
     lines += [f"    {t}: zmqnet.Table[int, Row_{t}] = zmqnet.table()" for t in release.tables]
     for i, (table, field, is_unique) in enumerate(release.indexes):
@@ -284,6 +291,8 @@ def node_description(release):
         table: {
             "fields": list(fields),
             "defaults": {name: d for name, (_, d) in fields.items() if d is not REQUIRED},
+            # A field that leaves `defaults` would count as removed.
+            "filled": [name for name in fields if name in release.filled],
         }
         for table, fields in release.tables.items()
     }

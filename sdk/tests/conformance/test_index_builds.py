@@ -245,3 +245,31 @@ def test_a_duplicate_that_is_written_during_a_unique_build_fails_only_the_build(
     for name in mesh.names:
         cluster.restart(name, with_index(unique=True)).ready()
     items.check_index()
+
+
+def test_a_rehearsal_fails_if_a_new_index_exceeds_the_size_limit(driver):
+    def indexed(*fields):
+        table = {"key": "int", "row": {"a": "int", "b": "int"}}
+        indexes = {field: {"table": "rows", "fields": [field]} for field in fields}
+        return {"tables": {"rows": table}, "indexes": indexes}
+
+    def rehearse(service, source, **options):
+        return driver.ask("rehearse", service=service, source=source, options=options)
+
+    driver.open(indexed("a"), records_bytes_max=1 << 20)
+    with pytest.raises(CallError, match="limit"):
+        for low in range(0, 100_000, 500):
+            row = op.set("rows", op.var("i"), {"a": 1, "b": 2})
+            driver.command(op.repeat(low, low + 500, "i", row))
+    driver.ask("backup", path="last.backup")
+
+    sizes = r"Failed: .* from [\d,.]+ KiB to 1\.\d MiB, but the limit is 1\.0 MiB"
+    # The index that a release replaces stays until the last machine has been upgraded.
+    for service in indexed("a", "b"), indexed("b"):
+        with pytest.raises(CallError, match=f"{sizes}.*running replica.*Delete records, or raise"):
+            rehearse(service, "suite.data")
+    with pytest.raises(CallError, match="but the limit is 100.0 KiB"):
+        rehearse(indexed("b"), "last.backup", records_bytes_max=100 << 10)
+    assert not rehearse(indexed("b"), "suite.data", records_bytes_max=2 << 20)["is_limit_assumed"]
+    assert rehearse(indexed("b"), "last.backup")["is_limit_assumed"]
+    assert rehearse(indexed("a"), "last.backup", records_bytes_max=100 << 10)["problems"] == []

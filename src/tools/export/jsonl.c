@@ -249,6 +249,8 @@ void zn_export_jsonl(struct zn_export *x, zn_export_write_fn *write)
     put(&out.text, "{\"type\":\"schema\",\"format\":", layout.format);
     put(&out.text, ",\"version\":", layout.version);
     put(&out.text, ",\"fields\":", layout.fields);
+    if (layout.declared.at)
+        put(&out.text, ",\"declared\":", layout.declared);
     zn_text_add(&out.text, "}\n");
     write_fields_and_rows(&out, &layout);
     write_work(&out);

@@ -132,6 +132,7 @@ bool zn_layout_open(struct zn_export *x, struct zn_layout *layout)
     layout->format = zn_span_member(schema, "format");
     layout->version = zn_span_member(schema, "version");
     layout->fields = zn_span_member(schema, "fields");
+    layout->declared = zn_span_member(schema, "declared");
     if (!zn_span_is(layout->format, FORMAT) || !zn_span_is_number(layout->version) ||
         !zn_span_starts(layout->fields, '{'))
         return refuse(x, key_of(&record));

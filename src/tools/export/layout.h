@@ -22,6 +22,7 @@ struct zn_stored {
 
 struct zn_layout {
     struct zn_span format, version, fields; /* the JSON of these members of the schema */
+    struct zn_span declared;                /* likewise, if the schema has that member */
     struct zn_stored *stored;
     size_t stored_n;
     size_t last; /* the index in `stored` of the previous record's field or table */

@@ -20,6 +20,7 @@
     exchange      import
     deferred      set_timer(), cancel_timer() and enqueue()
     release       what the core's rollout calls: the schema, indexes and migrations
+    renames       refuses a rename that a release does not declare
     audit         reads all data with a class; changed defaults, and unknown fields
     migrations    StoredData, on which a migration works
     deadline      interrupts a call that runs too long
@@ -53,7 +54,7 @@ from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
 from .methods import IfAbsent, Migration, PermanentFailure, Retry, command, context, migration
-from .methods import periodic, query, task
+from .methods import Removed, periodic, query, task
 from .migrations import StoredData, StoredFields, StoredTable, StoredWork
 from .opening import AsyncServices, Services, open, open_all
 from .operators import AsyncOperator, BackupFile, Operator
@@ -82,6 +83,7 @@ __all__ = [
     "QueryMethod",
     "Range",
     "Rehearsal",
+    "Removed",
     "Retry",
     "Service",
     "ServiceWatch",

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The requests of an import, as a replica answers them. They need the types of the class, whereas
-the core answers all other requests of the tools. docs/reference/service-protocol.md lists them."""
+"""The requests of an import and of a new worker, as a replica answers them. The core answers all
+other requests of the tools. docs/reference/service-protocol.md lists them."""
 
 import typing
 
@@ -10,6 +10,7 @@ from . import exchange
 from .catalog import Catalog
 from .definition import Definition
 from .exchange import CONFLICT
+from .renames import has_data
 from .schema import Misfit
 from .store import Store
 from .values import Json, Mismatch, show
@@ -31,6 +32,9 @@ def member(request: Json, name: str, cls: type, is_required: bool = False) -> ty
 
 
 def answer(request: Json, store: Store, definition: Definition) -> Json:
+    if name_of(request) == "has_data":
+        name = member(request, "name", str, is_required=True)
+        return has_data(store, name, member(request, "member", str))
     if name_of(request) != "check_import":
         raise Refused(MALFORMED, f"there is no query {show(request['admin'])} for operators")
     exchange.check_empty(store, definition.name)
@@ -51,8 +55,11 @@ def perform(
 
     id = member(request, "id", str, is_required=True)
     if action == "begin_import":
+        header, declared = member(request, "header", dict), member(request, "declared", dict)
+        if header and declared:
+            header = {**header, "declared": declared}
         try:
-            is_ready = exchange.begin_import(store, definition, id, member(request, "header", dict))
+            is_ready = exchange.begin_import(store, definition, id, header)
         except (Misfit, Mismatch) as error:
             raise Refused(CONFLICT, error) from None
         if is_ready and is_logged:

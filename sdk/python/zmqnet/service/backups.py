@@ -95,7 +95,7 @@ def read_export(header: Json, lines: typing.Iterator[bytes]) -> lib.World:
         exchange.check_line(header)
         if header["format"] != FORMAT:
             raise Mismatch("was written by a later zmqnet. Upgrade this package", "the file")
-        exchange.write_schema(store, header["version"], header["fields"])
+        exchange.write_schema(store, header)
 
     def execute(body: bytes, store: Store, *_: int) -> Reply:
         number, _newline, text = body.partition(b"\n")

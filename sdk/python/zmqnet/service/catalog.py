@@ -39,17 +39,17 @@ def parse_schema(text: bytes) -> Json:
         raise Misfit(str(mismatch.at("a default in the stored schema"))) from None
 
 
-def schema_text(version: int, fields: Fields, importing: Json = None) -> bytes:
+def schema_text(version: int, fields: Fields, declared: Json, importing: Json = None) -> bytes:
+    optional = {"declared": declared, "import": importing}
     schema = {"format": FORMAT, "version": version, "fields": fields}
-    return to_json({**schema, "import": importing} if importing else schema)
+    return to_json(schema | {name: value for name, value in optional.items() if value is not None})
 
 
 def with_manifest(schema: Json, store: Store) -> Json:
     """The stored schema, with the indexes and the members that the core keeps."""
     manifest = request(store, {"admin": "manifest"})
-    own = {
-        name: schema[name] for name in ("format", "version", "fields", "import") if name in schema
-    }
+    names = "format", "version", "fields", "declared", "import"
+    own = {name: schema[name] for name in names if name in schema}
     return {**own, "indexes": manifest["indexes"], "members": manifest["members"]}
 
 

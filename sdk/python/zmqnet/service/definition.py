@@ -15,7 +15,7 @@ from .. import _native as lib
 from .annotations import Compiler, Declared, Use, constant_default, fields_of, origin_of
 from .annotations import if_absent, split_annotated, stored_name, type_hints, with_default
 from .declarations import IndexType, TableType
-from .methods import Code, CommandMethod, Method, Migration, Task, TaskFunction
+from .methods import Code, CommandMethod, Method, Migration, Removed, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
@@ -212,6 +212,9 @@ class Definition:
             }
         except pydantic.PydanticUserError as error:
             raise TypeError(f"{self.name}: {error.message}") from None
+        self.removed = {p for m in members.values() if isinstance(m, Removed) for p in m.paths}
+        for path in sorted(self.removed & self.described.keys()):
+            raise TypeError(f"{self.name} declares {path} as removed, but still has that name")
         self.commands = {s.name: s for s in self.signatures.values() if s.is_command}
         self.queries = {s.name: s for s in self.signatures.values() if not s.is_command}
         if not self.commands:
@@ -239,7 +242,7 @@ class Definition:
         source: Code = getattr(cls, "__zmqnet_code__")
         indexes = [index.declaration for index in self.indexes.values()]
         migrations = [(m.version, m.code_hash) for m in self.migrations.values()]
-        parts = source.hash, text, indexes, migrations, self.declarations
+        parts = source.hash, text, indexes, migrations, self.declarations, sorted(self.removed)
         self.code = source._replace(hash=hashlib.sha256(repr(parts).encode()).hexdigest())
 
     def note_origins(self, stored: Fields) -> None:

@@ -20,8 +20,8 @@ from .catalog import FORMAT, Catalog, read_schema, schema_text, split_row, timed
 from .definition import Definition
 from .methods import ATTEMPTS_MAX, KEY_MAX
 from .release import merge
+from .renames import Suspect, declared_by, find_refusal, suspects_among
 from .rows import check_sizes
-from .schema import Fields
 from .store import Store, pages, request, stored_items
 from .values import HALF_PAIR, TEXT_KINDS, Codec, Json, Mismatch, Scope, dump, format_time
 from .values import has_half_pair, show
@@ -38,7 +38,7 @@ END = {"type": "end"}
 # The members of each type of line, with their classes: the required ones, and the optional ones.
 OF_WORK = {"args": dict, "optional": list, "failures": int, "suspended": bool, "error": str}
 MEMBERS: dict[str, tuple[dict[str, type], dict[str, type]]] = {
-    "schema": ({"format": int, "version": int, "fields": dict}, {}),
+    "schema": ({"format": int, "version": int, "fields": dict}, {"declared": dict}),
     "field": ({"name": str, "value": object}, {}),
     "row": ({"table": str, "key": object, "value": object}, {}),
     "timer": ({"call": str, "due": str}, {**OF_WORK, "id": str, "key": str}),
@@ -93,7 +93,8 @@ def lines_of(store: Store) -> typing.Iterator[bytes]:
     """The lines that an import sends to the service, after it has checked and migrated the file in
     memory. They are those that `zmqnet export` would write for this store."""
     schema = read_schema(store)
-    yield to_json({"type": "schema", **{key: schema[key] for key in MEMBERS["schema"][0]}})
+    names = [name for members in MEMBERS["schema"] for name in members if name in schema]
+    yield to_json({"type": "schema", **{name: schema[name] for name in names}})
     for key, text in store.scan(*layout.range_of(layout.FIELD)):
         yield b'{"type":"field","name":%b,"value":%b}' % (to_json(key[1:].decode()), text)
     for name in sorted(schema["fields"]):
@@ -260,8 +261,9 @@ def reading_header() -> typing.Iterator[None]:
         raise Mismatch("do not match the export format", 'the "fields" of the schema') from None
 
 
-def write_schema(store: Store, version: int, fields: Fields, importing: Json = None) -> None:
-    text = schema_text(version, fields, importing).decode()
+def write_schema(store: Store, schema: Json, importing: Json = None) -> None:
+    version = schema["version"]
+    text = schema_text(version, schema["fields"], schema.get("declared"), importing).decode()
     request(store, {"admin": "set_schema", "version": version, "schema": text})
     request(store, {"admin": "hold", "held": bool(importing)})
 
@@ -274,9 +276,11 @@ def begin_import(store: Store, definition: Definition, id: str, header: Json) ->
         raise Mismatch("must have the type schema", "the header")
     schema = header or {"format": FORMAT, "version": definition.version, "fields": {}}
     with reading_header():
-        fields = merge(definition, schema)[0]
+        fields, merger = merge(definition, schema)
+        suspects = suspects_among(merger.omissions, definition, schema.get("declared", {}))
         Catalog({"fields": fields, "indexes": []})
-    write_schema(store, definition.version, fields, {"id": id, "is_export": bool(header)})
+    merged = {"version": definition.version, "fields": fields, "declared": declared_by(definition)}
+    write_schema(store, merged, {"id": id, "is_export": bool(header), "suspects": suspects})
 
     records = (pair for prefix in DATA + DERIVED for pair in store.scan(*layout.range_of(prefix)))
     for key, record in timed(records):
@@ -288,7 +292,10 @@ def begin_import(store: Store, definition: Definition, id: str, header: Json) ->
 
 def finish_import(store: Store) -> None:
     schema = read_schema(store)
-    write_schema(store, schema["version"], schema["fields"])
+    suspects = (Suspect(*suspect) for suspect in schema["import"].get("suspects", ()))
+    if refusal := find_refusal(store, suspects):
+        raise Refused(CONFLICT, refusal)
+    write_schema(store, schema)
 
 
 class Loader:

@@ -25,13 +25,16 @@ from ..health import Health
 from ..peers import Peers
 from ..results import Error, NoLeader, cause_text, check
 from ..watch import is_outage
-from . import process
+from . import operators, process
+from .catalog import parse_schema
 from .election import SEVERAL, Election, services_in
 from .executor import SCHEMA_QUERY, capture_context
 from .methods import Code
 from .release import merge
+from .renames import Suspect, suspects_among
 from .replica import ASK_SECONDS, STARTING, Hosted, RunningReplica, Settings
 from .schema import Misfit
+from .values import Json
 
 POLL_SECONDS = 0.1
 OPENING_POLL_SECONDS = 0.01
@@ -48,6 +51,12 @@ UNFIT_CODES = ("migration_failed", "release_refused")
 TRANSIENT = (lib.EADDRINUSE, lib.EADDR, lib.ESYSTEM, lib.ENOFILE)  # errors of a replica's start
 
 hosts: set[Host] = set()  # the open ones
+
+
+def suspects_in(schema: Json, service: Hosted) -> list[Suspect]:
+    """Raises Misfit if the service does not fit the schema, whatever the data is."""
+    omissions = merge(service.definition, schema)[1].omissions
+    return suspects_among(omissions, service.definition, schema.get("declared", {}))
 
 
 class Host:
@@ -151,9 +160,24 @@ class Host:
             for service in self.services:
                 schema = election.running_schema(service.program)
                 if schema and schema["version"] >= service.definition.version:
-                    merge(service.definition, schema)
+                    if suspects_in(schema, service):
+                        self._check_renames(service)
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
+
+    def _check_renames(self, service: Hosted) -> None:
+        """Raises Misfit. Only the running replica knows which names have data. If it does not
+        answer, the rollout decides."""
+        directory = self.settings.directory
+        with (
+            contextlib.suppress(Error),
+            node.Client(log=service.program, data_dir=directory) as client,
+        ):
+            schema = parse_schema(client.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
+            for name, member, refusal in suspects_in(schema, service) if schema else ():
+                request = {"admin": "has_data", "name": name, "member": member}
+                if operators.send(client, request, False, ASK_SECONDS):
+                    raise Misfit(refusal)
 
     def close(self) -> None:
         """Leaves the replica to other processes. Blocks while it stops."""

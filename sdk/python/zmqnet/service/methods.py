@@ -416,6 +416,20 @@ class StoredAs:
     name: str
 
 
+class Removed:
+    """Declares that a service no longer has these tables or fields, whose data stays stored:
+
+        removed = zmqnet.Removed("coupons", "orders[].note")
+
+    A release needs this only if it also adds a name, because that would look like a rename. Keep
+    the declaration for as long as a customer may upgrade from a release that had the old names."""
+
+    def __init__(self, *paths: str) -> None:
+        if not all(type(path) is str for path in paths):
+            raise TypeError('Removed() takes stored names, as in Removed("coupons", "last_id")')
+        self.paths = paths
+
+
 @dataclasses.dataclass(frozen=True, eq=False)  # `typing` caches equal annotations, and False == 0
 class IfAbsent:
     """The value of a field in the stored rows that lack it. Declare it when you change a default,

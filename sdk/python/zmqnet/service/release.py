@@ -21,6 +21,7 @@ from .catalog import FORMAT, StoredIndex, read_schema, schema_text
 from .deadline import TICK_SECONDS, DeadlineExceeded, Interruptible, Pool
 from .definition import Definition
 from .migrations import Chain, StoredData, describe_table
+from .renames import check_migrated, declared_by, find_refusal, suspects_among
 from .schema import Fields, Merger, Misfit
 from .store import Store
 from .values import Json, Mismatch, from_text, text_of
@@ -58,7 +59,7 @@ def merge(
             f"the data of {name} has version {version}, and has not yet been migrated to version "
             f"{definition.version}"
         )
-    merger = Merger(definition.stored.records, changed)
+    merger = Merger(definition.stored.records, changed, {f"{name}.{p}" for p in definition.removed})
     return merger.fields(schema["fields"], definition.described, name), merger
 
 
@@ -66,7 +67,7 @@ def compare(definition: Definition, store: Store) -> bytes:
     """Returns the stored schema with the additions of the class. Raises Misfit."""
     schema = read_schema(store)
     if not schema:
-        return schema_text(definition.version, definition.described)
+        return schema_text(definition.version, definition.described, declared_by(definition))
     fields, merger = merge(definition, schema)
     if schema["fields"] != definition.described:
         audit = Audit(definition.cls, schema["fields"])
@@ -74,12 +75,15 @@ def compare(definition: Definition, store: Store) -> bytes:
             raise Misfit(problem)
         if audit.changed:
             fields = merge(audit.definition, schema, audit.changed_ids)[0]
-    for warning in merger.warnings:
-        logger.warning("%s", warning)
-    return schema_text(definition.version, fields, schema.get("import"))
+    suspects = suspects_among(merger.omissions, definition, schema.get("declared"))
+    if refusal := find_refusal(store, suspects):
+        if "declared" in schema:
+            raise Misfit(refusal)
+        logger.warning("%s. The release is accepted, because that removal may be old", refusal)
+    return schema_text(definition.version, fields, declared_by(definition), schema.get("import"))
 
 
-def validate(cls: type, store: Store, chain: Chain) -> bytes:
+def validate(cls: type, store: Store, chain: Chain, checks_renames: bool) -> bytes:
     """Returns the schema of the migrated data. Raises Misfit."""
     # Moving a list into a table of the same name leaves both descriptions, but only one has data.
     tables = {n: t for n, t in chain.tables.items() if store.count(*rows_of(n))}
@@ -102,6 +106,11 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
     definition.note_origins(fields)
     for problem in itertools.chain(audit.unreadable(store), audit.unrunnable(store)):
         raise Misfit(problem)
+    if checks_renames:
+        remains = {name: chain.fields.get(name) for name in values} | tables
+        check_migrated(store, audit, chain.schema, remains)
+
+    declared = declared_by(definition)
 
     # What remains of other releases keeps its name, so that no later release misreads it.
     for pair, name, classes in audit.unknown_fields():
@@ -109,19 +118,20 @@ def validate(cls: type, store: Store, chain: Chain) -> bytes:
     for name in sorted(values.keys() - fields.keys()):
         fields[name] = describe_remains(chain.fields.get(name), {type(from_text(values[name]))})
     for name in sorted(tables.keys() - fields.keys()):
-        logger.warning(
-            "after the migration, the table %s has rows, but %s does not have that table. If that "
-            "is not intended, check the names of the tables in the migration",
-            name,
-            definition.name,
-        )
+        if name not in definition.removed:
+            logger.warning(
+                "after the migration, the table %s has rows, but %s does not have that table. If "
+                "that is not intended, check the names of the tables in the migration",
+                name,
+                definition.name,
+            )
         is_written = name in chain.written_tables
         fields[name] = (
             describe_table(tables[name]["type"][0]["key"]) if is_written else tables[name]
         )
     # An unfinished import cannot continue, because the rest of its file has the old version.
     importing = chain.schema.get("import")
-    return schema_text(definition.version, fields, importing and {**importing, "id": ""})
+    return schema_text(definition.version, fields, declared, importing and {**importing, "id": ""})
 
 
 def rows_of(table: str) -> tuple[bytes, bytes]:
@@ -145,6 +155,7 @@ class Release:
         via: Json = None,
     ) -> None:
         self.last_error: BaseException | None = None  # only kept in a sandbox
+        self.indexed_bytes = 0  # the size of the store after the last batch of an index
         self._definition = definition
         self._context = context
         self._is_at_replica = is_at_replica
@@ -217,10 +228,14 @@ class Release:
 
     def _validate(self, store: Store) -> bytes:
         chain, self._chain = self._chain, None
-        return validate(self._definition.cls, store, chain or Chain(store.get(layout.SCHEMA)))
+        chain = chain or Chain(store.get(layout.SCHEMA))
+        # The stored `declared` says nothing about `via`, whose own data is checked too.
+        return validate(self._definition.cls, store, chain, checks_renames=not self._via)
 
     def _build_index(self, store: Store, id: int, declaration: bytes, cursor: bytes) -> bytes:
-        return StoredIndex(id, declaration).build(store, cursor)
+        cursor = StoredIndex(id, declaration).build(store, cursor)
+        self.indexed_bytes = store.size()
+        return cursor
 
 
 def run_until_cancelled(function: typing.Callable[[], bytes], store: Store) -> bytes:

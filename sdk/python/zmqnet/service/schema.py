@@ -35,6 +35,15 @@ class Misfit(Exception):
     """A release would misread the stored data. The text says why, and what to do."""
 
 
+class Omission(typing.NamedTuple):
+    """A stored field that a release lacks, in a record to which that release adds fields."""
+
+    path: str  # of the record
+    name: str
+    field: Json  # its stored description, if it has one
+    added: Fields
+
+
 def describe(type_: Type) -> str:
     return " or ".join(branch["kind"] for branch in type_)
 
@@ -78,15 +87,20 @@ class Merger:
     """Merges the types of a release into the stored types. Its methods raise Misfit.
 
     records  the codecs of the release, for bind().
-    changed  the id() of the description of each field whose new default replaces the stored one."""
+    changed  the id() of the description of each field whose new default replaces the stored one.
+    removed  the paths of the fields that the release declares as removed."""
 
     def __init__(
-        self, records: typing.Iterable[Record], changed: typing.Container[int] = ()
+        self,
+        records: typing.Iterable[Record],
+        changed: typing.Container[int] = (),
+        removed: typing.Container[str] = (),
     ) -> None:
         self._records = {id(record.type[0]): record for record in records}
         self._changed_defaults = changed
+        self._removed = removed
         self._pairs: list[tuple[Record, Branch]] = []
-        self.warnings: list[str] = []  # of changes that are safe, but may be mistakes
+        self.omissions: list[Omission] = []  # each may be a rename
 
     def bind(self) -> None:
         """Tells each codec the result of the merge."""
@@ -94,12 +108,14 @@ class Merger:
             record.bind(merged)
 
     def fields(self, stored: Fields, own: Fields, path: str) -> Fields:
-        if stored and own and not stored.keys() & own.keys():
+        if stored and own and not any(n in own or f"{path}.{n}" in self._removed for n in stored):
             raise Misfit(
                 f"{path} shares no field with the stored data, which has {', '.join(stored)}. If "
                 "this is another service, give it its own name or data directory. If you have "
                 'renamed the fields, keep their stored names with zmqnet.StoredAs("old_name")'
             )
+        if added := {name: field for name, field in own.items() if name not in stored}:
+            self.omissions += [Omission(path, n, stored[n], added) for n in stored if n not in own]
         merged = dict(stored)
         for name, field in stored.items():
             if name not in own and (not may_be_absent(field) or "was_required" in field):
@@ -117,10 +133,6 @@ class Merger:
                     f"{path}.{name} needs a constant default, because the stored records do not "
                     "have this field. Give it one, such as None, or fill it in a migration"
                 )
-            if not known:
-                self._look_for_rename(
-                    name, field, {n: stored[n] for n in stored.keys() - own.keys()}, path
-                )
             if known:
                 type_ = self.type(known["type"], field["type"], f"{path}.{name}")
                 if may_be_absent(field) and not may_be_absent(known):
@@ -133,14 +145,6 @@ class Merger:
                     field["origin"] = "node"
             merged[name] = field
         return merged
-
-    def _look_for_rename(self, name: str, field: Json, removed: Fields, path: str) -> None:
-        for old_name, old in removed.items():
-            if describe(old["type"]) == describe(field["type"]):
-                self.warnings.append(
-                    f"{path}.{name} is new, so it starts without data, and the data of {old_name} "
-                    f'is no longer used. If this is a rename, use zmqnet.StoredAs("{old_name}")'
-                )
 
     def type(self, stored: Type, own: Type, path: str) -> Type:
         if stored[0]["kind"] == "unknown":

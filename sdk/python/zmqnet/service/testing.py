@@ -166,6 +166,7 @@ class Sandbox[S]:
         release = Release(definition, context, is_at_replica=False, via=via)
         self._release = lib.Release(world, definition.declarations, callbacks, release)
         report = Report(*self._release.deploy())
+        self._indexed_bytes = release.indexed_bytes
         if isinstance(release.last_error, KeyboardInterrupt):
             raise release.last_error
         if report.standing == "failed":

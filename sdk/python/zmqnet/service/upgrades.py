@@ -10,6 +10,7 @@ import time
 import typing
 
 from .. import _native as lib
+from ..node import Client
 from ..results import Error, Path
 from . import layout
 from .audit import Audit
@@ -17,8 +18,10 @@ from .backups import deploy_on, read_source
 from .catalog import read_schema
 from .definition import Definition
 from .election import services_in
+from .handle import Failed
 from .opening import program_of
 from .release import merge, rows_of
+from .renames import place_of
 from .schema import Merger, Misfit
 from .store import Store
 from .testing import Sandbox
@@ -26,7 +29,14 @@ from .values import Json
 
 PROBLEMS_MAX = 1000
 PROBLEMS_SHOWN = 10
+STATUS_SECONDS = 2.0
+NO_LIMIT = 2**53 - 1
 SUFFIXES = (".json", ".jsonl", ".backup")  # of the files that check_upgrades() reads
+RUNNING = "that limit is from a running replica"
+ASSUMED = (
+    "that limit is assumed from the memory of this machine. If production has another one, pass "
+    "it as --records-bytes-max or `records_bytes_max`"
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,6 +53,8 @@ class Rehearsal:
     bytes_before: int  #: The size of the state, as the size limit counts it.
     bytes_after: int  #: The size of the state after the upgrade.
     bytes_max: int  #: The size limit.
+    #: Whether that limit is only the default of this machine, which production may not have.
+    is_limit_assumed: bool
     #: Why the release must not be installed, although it would start: records that it cannot read,
     #: tables that it lacks, and timers or tasks that it cannot run. Empty if there is no problem.
     problems: list[str]
@@ -56,6 +68,7 @@ class Rehearsal:
             f"size: {size_text(self.bytes_before)} before, {size_text(self.bytes_after)} after, "
             f"with a limit of {size_text(self.bytes_max)}"
         )
+        lines += [ASSUMED] if self.is_limit_assumed else []
         success = "this release can read all records, and has the functions of all timers and tasks"
         return "\n".join(lines + (self.problems[:PROBLEMS_SHOWN] or [success]))
 
@@ -83,23 +96,61 @@ def rehearse(
 
     source             A backup, an export, or the data directory of a running or stopped replica.
     program            The name of the service, if that is not the name of the class.
-    records_bytes_max  The size limit, as for open().
+    records_bytes_max  The size limit, as for open(). By default it is the limit of the running
+                       replicas if `source` is a data directory, or else this machine's default.
     unused             The tables that may keep their rows although the class lacks them, such as
-                       "Shop.coupons". Any other such table is a problem.
+                       "Shop.coupons". Any other such table is a problem, unless it is in Removed.
 
-    Raises Failed if a migration fails, or exceeds the size limit. Raises Error if the release would
-    be refused, or if the source cannot be read."""
+    Raises Failed if a migration fails, or if a migration or a new index exceeds the size limit.
+    Raises Error if the release would be refused, or if the source cannot be read."""
+    services_n = max(1, len(services_in(pathlib.Path(source))))
+    return rehearse_among(services_n, service, source, program, records_bytes_max, unused)
+
+
+def running_limit(source: Path, name: str) -> int | None:
+    """The lowest limit of the replicas that answer through a directory. Any of them may lead."""
+    limits = []
+    if pathlib.Path(source).is_dir():
+        with contextlib.suppress(Error), Client(log=name, data_dir=source) as client:
+            for replica in client.peers.replicas:
+                with contextlib.suppress(Error, KeyError):
+                    log = client.status(replica, timeout=STATUS_SECONDS).logs[name]
+                    limits.append(log.records_bytes_max)
+    return min(filter(None, limits), default=None)
+
+
+def rehearse_among(
+    services_n: int,
+    service: type,
+    source: Path,
+    program: str | None,
+    given_limit: int | None,
+    unused: typing.Collection[str],
+) -> Rehearsal:
+    """`services_n` services share the default limit."""
     definition = Definition(service)
-    world = read_source(source, program_of(definition, program))
+    world = read_source(source, name := program_of(definition, program))
     version, bytes_before = read_schema(world.read())["version"], world.read().size()
-    services_n = max(1, len(services_in(pathlib.Path(source))))  # which share the default limit
-    world.set_limit(limit := records_bytes_max or lib.default_records_limit() // services_n)
+    known_limit = given_limit or running_limit(source, name)
+    limit = known_limit or lib.default_records_limit() // services_n
+    has_migrations = version < definition.version
+    world.set_limit(limit if has_migrations else NO_LIMIT)  # so that an index shows its full size
     memory_before, since = reset_peak_memory(), time.monotonic()
     try:
-        deploy_on(world, service)
+        indexed_bytes = deploy_on(world, service)._indexed_bytes
     except Error as error:
         raise type(error)(f"the deploy would fail: {error}") from error.__cause__
     seconds, peak_bytes = time.monotonic() - since, memory_bytes("VmHWM") - memory_before
+    # The final size would be too low, because a replaced index stays until the deploy has ended.
+    if not has_migrations and indexed_bytes > limit:
+        note = RUNNING if known_limit else ASSUMED
+        origin = "" if given_limit else f"; {note}"
+        raise Failed(
+            f"the new indexes would grow the store from {size_text(bytes_before)} to "
+            f"{size_text(indexed_bytes)}, but the limit is {size_text(limit)}{origin}. Commands "
+            "that add data would fail from the upgrade of the first machine on. Delete records, "
+            "or raise `records_bytes_max` at every machine, before you add the indexes"
+        )
 
     store = world.read()
     migrations = {
@@ -107,8 +158,8 @@ def rehearse(
     }
     problems = [] if migrations else problems_in(store, service)[0]  # a migration is validated
     lacking = sorted(read_schema(store)["fields"].keys() - definition.described.keys())
-    hidden = [f"{definition.name}.{name}" for name in lacking if store.count(*rows_of(name))]
-    problems[:0] = unknown_problems(hidden, unused)
+    hidden = [f"{definition.name}.{table}" for table in lacking if store.count(*rows_of(table))]
+    problems[:0] = unknown_problems(hidden, definition, unused)
     return Rehearsal(
         from_version=version,
         to_version=definition.version,
@@ -118,6 +169,7 @@ def rehearse(
         bytes_before=bytes_before,
         bytes_after=store.size(),
         bytes_max=limit,
+        is_limit_assumed=not known_limit,
         problems=problems,
     )
 
@@ -156,12 +208,14 @@ def problems_in(store: Store, cls: type) -> tuple[list[str], list[str]]:
     return listed, unknown
 
 
-def unknown_problems(paths: list[str], unused: typing.Collection[str]) -> list[str]:
+def unknown_problems(
+    paths: list[str], definition: Definition, unused: typing.Collection[str]
+) -> list[str]:
     return [
         f"{path} is stored, but the class does not have it. If it was renamed, use "
-        "zmqnet.StoredAs. Otherwise delete it in a migration, or list it in `unused`"
+        "zmqnet.StoredAs. Otherwise delete it in a migration, or list it in zmqnet.Removed"
         for path in paths
-        if path not in set(unused)
+        if path not in set(unused) and place_of(path) not in definition.removed
     ]
 
 
@@ -193,7 +247,7 @@ def check_upgrades(
                backup as *.backup. Only the rows, timers and tasks in these files are tested.
     program    The name of the service in the backups, if that is not the name of the class.
     unused     The fields that may stay in the data although the class lacks them, as the error
-               names them, such as "Shop.orders[].note".
+               names them, such as "Shop.orders[].note". Those in Removed may stay too.
 
     Raises AssertionError with the problems of each file: a refusal, a failed migration, a record or
     stored work that the class cannot read, a field that the class lacks, or a changed default. Each
@@ -223,7 +277,7 @@ def check_upgrades(
             continue
         upgraded[path] = world.read()
         problems[path], unknown = problems_in(upgraded[path], service)
-        problems[path] += unknown_problems(unknown, unused)
+        problems[path] += unknown_problems(unknown, definition, unused)
 
     audits = {path: Audit(service, schema["fields"]) for path, schema in schemas.items()}
     for (path, store), other in itertools.product(upgraded.items(), schemas):

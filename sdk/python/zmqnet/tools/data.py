@@ -118,7 +118,8 @@ def load_lines(
     header: Json, lines: typing.Iterator[bytes], send: typing.Callable[[Json], Json]
 ) -> None:
     id = secrets.token_hex(8)
-    while not send({"admin": "begin_import", "id": id, "header": header}):
+    declared = header and header.pop("declared", None)  # a leader of 0.5.0 refuses it in the header
+    while not send({"admin": "begin_import", "id": id, "header": header, "declared": declared}):
         pass
     for number, text in exchange.batches(lines, is_export=bool(header)):
         for start in range(0, len(text), exchange.BATCH_CHARACTERS):
@@ -169,12 +170,8 @@ def rehearse(arguments: argparse.Namespace) -> None:
     target = Target(arguments, needs_class=True)
     limit = target.options["records_bytes_max"]
     limit = limit.get(target.cls) if isinstance(limit, dict) else limit
-    result = upgrades.rehearse(
-        target.cls,
-        arguments.source,
-        program=target.name,
-        records_bytes_max=limit or lib.default_records_limit() // len(target.classes),
-        unused=arguments.unused,
+    result = upgrades.rehearse_among(
+        len(target.classes), target.cls, arguments.source, target.name, limit, arguments.unused
     )
     print(result, flush=True)
     if result.problems:

@@ -7,7 +7,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as zmqnet from "zmqnet";
 import { Refused, index, open, service, sql, table } from "zmqnet";
-import { sandbox } from "zmqnet/testing";
+import { checkUpgrades, sandbox } from "zmqnet/testing";
 import { importInternal } from "../../../node/tests/support/scratch.mjs";
 
 const ROUNDS_MAX = 1000000;
@@ -41,6 +41,20 @@ function schemaOf(row) {
 
 function failIfBroken() {
     if (existsSync("broken-migration")) throw new Error("the migration is broken");
+}
+
+function migrate(data, moves = []) {
+    failIfBroken();
+    for (const [kind, from, to, table] of moves) {
+        if (kind === "table") {
+            data.renameTable(from, to);
+        } else if (kind === "field") {
+            data.fields.set(to, data.fields.get(from));
+            data.fields.delete(from);
+        } else {
+            data.table(table).update(({ [from]: value, ...row }) => ({ ...row, [to]: value }));
+        }
+    }
 }
 
 const tenant = new AsyncLocalStorage();
@@ -91,7 +105,8 @@ function makeWork({ commands = {}, periodic = {}, tasks = {}, choice }) {
 
 function makeService({ name = "Suite", tables, fields = {}, indexes = {}, version = 1, ...more }) {
     const work = makeWork(more);
-    for (let to = 2; to <= version; to++) (work.migrations ??= {})[to] = failIfBroken;
+    for (let to = 2; to <= version; to++)
+        (work.migrations ??= {})[to] = (data) => migrate(data, more.moves);
     function interpret({ program }) {
         return JSON.stringify(plain(interpreter(this, new Map(), program)(JSON.parse(program))));
     }
@@ -108,6 +123,8 @@ function makeService({ name = "Suite", tables, fields = {}, indexes = {}, versio
             const declare = ({ table, fields, unique }) => index(state[table], fields, { unique });
             return { ...state, ...mapValues(indexes, declare) };
         },
+        storedAs: more.stored_as,
+        ...(more.removed && { removed: more.removed }),
         ...work,
         commands: { command: interpret, relay, ...work.commands },
         queries: { query: interpret },
@@ -303,6 +320,13 @@ const requests = {
         return String(reply);
     },
     backup: ({ path }) => handle.client.backup(path),
+    save: ({ path }) => handle.save(path),
+    check_upgrades: ({ service, directory }) => checkUpgrades(makeService(service), directory),
+    async rehearse({ service, source, options = {} }) {
+        return withSnakeCase(
+            await zmqnet.rehearse(makeService(service), source, translate(options)),
+        );
+    },
     sql: ({ query }) => sql(handle, query),
     async health({ request: _, ...options }) {
         return withSnakeCase(await handle.health(translate(options)));

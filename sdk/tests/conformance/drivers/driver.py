@@ -79,6 +79,17 @@ def fail_if_broken():
         raise ValueError("the migration is broken")
 
 
+def migrate(data, moves):
+    fail_if_broken()
+    for kind, old, new, *table in moves:
+        if kind == "table":
+            data.rename_table(old, new)
+        elif kind == "field":
+            data.fields[new] = data.fields.pop(old)
+        else:
+            data.table(*table).update(lambda row: {new if n == old else n: row[n] for n in row})
+
+
 tenant = contextvars.ContextVar("tenant", default=None)
 of_thread = threading.local()
 
@@ -144,6 +155,10 @@ def make_service(described):
         members[name] = zmqnet.table()
     for name, (type_, default) in described.get("fields", {}).items():
         annotations[name], members[name] = annotation_of(type_), default
+    for name, stored in described.get("stored_as", {}).items():
+        annotations[name] = typing.Annotated[annotations[name], zmqnet.StoredAs(stored)]
+    if "removed" in described:
+        members["removed"] = zmqnet.Removed(*described["removed"])
     for name, index in described.get("indexes", {}).items():
         members[name] = zmqnet.index(
             members[index["table"]],
@@ -171,7 +186,9 @@ def make_service(described):
 
     members["relay"] = zmqnet.command(relay)
     for version in range(2, described.get("version", 1) + 1):
-        members[f"to_{version}"] = zmqnet.migration(version)(lambda data: fail_if_broken())
+        members[f"to_{version}"] = zmqnet.migration(version)(
+            lambda data: migrate(data, described.get("moves", ()))
+        )
     members["__annotations__"] = annotations
     return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
 
@@ -398,6 +415,15 @@ class Driver:
 
     def backup(self, path):
         return self.handle.client.backup(path)
+
+    def save(self, path):
+        self.handle.save(path)
+
+    def check_upgrades(self, service, directory):
+        zmqnet.testing.check_upgrades(make_service(service), directory)
+
+    def rehearse(self, service, source, options={}):
+        return dataclasses.asdict(zmqnet.rehearse(make_service(service), source, **options))
 
     def sql(self, query):
         return zmqnet.sql(self.handle, query)

@@ -35,15 +35,23 @@ function migrate(data, operations) {
 const mapValues = (object, to) =>
     Object.fromEntries(Object.entries(object).map(([name, value]) => [name, to(value, name)]));
 
-function define({ tables, indexes, settings, migrations, argument, since }) {
+function define({ tables, indexes, settings, removed, migrations, argument, since }) {
     return service({
         name: "App",
         state() {
-            const state = mapValues(tables, ({ defaults }) => table({ defaults }));
+            const state = mapValues(tables, ({ defaults, filled }) =>
+                table({
+                    defaults: {
+                        ...Object.fromEntries(filled.map((name) => [name, undefined])),
+                        ...defaults,
+                    },
+                }),
+            );
             for (const [i, [name, field, unique]] of indexes.entries())
                 state[`i${i}`] = index(state[name], [field], { unique });
             return { ...state, ...settings, fired: 0 };
         },
+        removed,
         migrations: Object.fromEntries(
             migrations.map((operations, i) => [i + 2, (data) => migrate(data, operations)]),
         ),
