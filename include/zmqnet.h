@@ -1318,6 +1318,11 @@ struct zmqnet_raft_status {
     uint32_t migration;      /* the number of the migration that is running, or that ran last */
     uint64_t migration_rows; /* the records that this migration, or a later phase, has handled */
     uint64_t migration_retry_us; /* about how long until a failed migration is tried again, or 0 */
+    /* The idempotency keys of a service. They may take half of `records_bytes_max`. */
+    uint64_t keys_bytes;      /* the part of `records_bytes` that they take */
+    uint64_t key_lifetime_us; /* the lifetime of a new key */
+    /* 0 while the keys have enough room. Otherwise a lifetime with which they would fit. */
+    uint64_t fitting_key_lifetime_us;
 };
 
 /* Get the i-th member from the status of a log.

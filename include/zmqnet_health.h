@@ -88,11 +88,12 @@ enum zmqnet_verdict {
     X(KEYS_DIFFER, 35, "keys_differ", DEGRADED)                                                    \
     X(MACHINES_DIFFER, 36, "machines_differ", DEGRADED)                                            \
     X(CHANGE_BLOCKED, 37, "change_blocked", DEGRADED)                                              \
-    /* Releases, timers and tasks. A deploy may be the remedy, so these do not block a deploy. */  \
+    /* Releases, work and keys. A deploy may be the remedy, so these do not block a deploy. */     \
     X(MIGRATION_FAILED, 51, "migration_failed", DEGRADED)                                          \
     X(RELEASE_REFUSED, 52, "release_refused", DEGRADED)                                            \
     X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                  \
     X(WORK_PAUSED, 48, "work_paused", DEGRADED)                                                    \
+    X(KEYS_FULL, 57, "keys_full", DEGRADED)                                                        \
     X(TASK_OVERDUE, 46, "task_overdue", DEGRADED)                                                  \
     /* These usually end by themselves. */                                                         \
     X(LAGGING, 38, "lagging", DEGRADED)                                                            \

@@ -36,12 +36,15 @@ extern "C" {
  * KEY_REUSED  the call's idempotency key belongs to another call
  * NOT_YET     only another release can run the call. A timer or a task then waits, without counting
  *             a failure, and the outcome is not stored under an idempotency key
+ * KEYS_FULL   the call has not run, because there is no room for its new idempotency key. It may be
+ *             repeated later
  * FAILED      the call has failed. Like a negative value, this code and the higher ones do not
  *             count as refusals: a timer is retried, and the outcome is not stored under a key */
 #define ZMQNET_CODE_INTERNAL 403
 #define ZMQNET_CODE_RESULT_GONE 410
 #define ZMQNET_CODE_KEY_REUSED 422
 #define ZMQNET_CODE_NOT_YET 501
+#define ZMQNET_CODE_KEYS_FULL 503
 #define ZMQNET_CODE_FAILED 65532
 
 #define ZMQNET_FUNCTIONS_MAX 1024
@@ -129,6 +132,9 @@ struct zmqnet_core_options {
      * NULL. */
     const char *release;
     bool skips_upgrade_backup; /* do not back up the old data before a migration is published */
+    /* For how long an idempotency key is kept, from 1 s to 10 years. 0 selects 24 hours. Keys that
+     * were stored with a longer lifetime keep it. */
+    uint64_t key_lifetime_ms;
 };
 
 /* ---- opening a service ---------------------------------------------------------------------- */
@@ -265,11 +271,14 @@ ZMQNET_API int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void
                                    size_t body_bytes, char id[ZMQNET_TASK_ID_BYTES]);
 
 /* Give the call an idempotency key, before its first write. Only the first call with this key
- * runs. The core stores its code and reply for 24 hours, unless it fails.
+ * runs. Unless it fails, the core stores its code and reply for `key_lifetime_ms`. The key does not
+ * expire while a task exists whose id it contains, or which has used it with ZMQNET_AUTHORITY_TASK.
+ * If it contains the id of another service's task, it lasts for that task's period of retries.
  * request    the request of `execute`. Calls are the same if their bodies are equal.
  * key        1 to 1020 bytes.
  * Returns true if `execute` must return 0 at once. The caller then gets the outcome of the first
- * call, or ZMQNET_CODE_KEY_REUSED if that was another call. */
+ * call, or ZMQNET_CODE_KEY_REUSED if that was another call, or ZMQNET_CODE_KEYS_FULL if keys that
+ * have not expired take half of the store's size limit. */
 ZMQNET_API ZMQNET_CHECKED bool zmqnet_txn_is_repeat(zmqnet_txn *txn,
                                                     const struct zmqnet_request *request,
                                                     const void *key, size_t key_bytes);
@@ -333,8 +342,8 @@ ZMQNET_API bool zmqnet_task_wait(zmqnet_task *task, uint32_t timeout_ms);
 
 /* ---- the service core: for operators -------------------------------------------------------- */
 
-/* The functions of this section do what `zmqnet work`, `retry`, `discard`, `resume` and
- * `reset-clock` do, for a service in any language. They repeat their requests through elections,
+/* The functions of this section do what the subcommands of `zmqnet` for operators do, such as
+ * `retry`, for a service in any language. They repeat their requests through elections,
  * and no request is applied twice. On failure, `diag` receives the problem; it may be NULL. Each
  * function returns 0, an error of zmqnet_raft_submit(), or:
  * ZMQNET_ESECURITY  the client's key is not accepted, or lacks the right OPERATE
@@ -425,6 +434,16 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_reset_clock(const struct zmqnet_ope
  * was_paused on success, receives whether the service was a paused copy. May be NULL. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_service_resume(const struct zmqnet_operator *op,
                                                     bool *was_paused, struct zmqnet_diag *diag);
+
+/* Limit the lifetime of all idempotency keys, including the stored ones. A call that is repeated
+ * after that time runs again. The keys of tasks are not affected. The limit is part of the data, so
+ * it stays through restarts and deploys.
+ * lifetime_ms      from 1 s to the declared lifetime, or 0 to remove the limit.
+ * new_lifetime_ms  on success, receives the lifetime that a new key now gets. May be NULL. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_service_shorten_keys(const struct zmqnet_operator *op,
+                                                          uint64_t lifetime_ms,
+                                                          uint64_t *new_lifetime_ms,
+                                                          struct zmqnet_diag *diag);
 
 /* ---- reading a backup ----------------------------------------------------------------------- */
 

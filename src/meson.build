@@ -208,6 +208,7 @@ cli_hot_lib = static_library('cli-hot',
   'tools/cli/output.c',
   'tools/cli/spool.c',
   'tools/cli/verbs/serve.c',
+  'tools/cli/verbs/shorten_keys.c',
   build_by_default: false,
   kwargs: hidden)
 

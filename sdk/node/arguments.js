@@ -146,6 +146,8 @@ const NAMES = [(value) => Array.isArray(value) && value.every(isText), "an array
 const FUNCTIONS = [isPlain, "a plain object with functions"];
 
 /* Of service(), table(), index(), open() and using(). */
+const KEY_LIFETIME = whole(1000, 3660 * 86400000, "milliseconds");
+
 export const SERVICE_RULES = {
     ...RULES,
     wait: FLAG,
@@ -155,6 +157,7 @@ export const SERVICE_RULES = {
     migrations: FUNCTIONS,
     since: [isPlain, "a plain object with a version for each function whose meaning has changed"],
     upgradeBackup: FLAG,
+    keyLifetime: KEY_LIFETIME,
     tasks: FUNCTIONS,
     periodic: [isPlain, "a plain object with the schedule of each periodic command"],
     internal: NAMES,
@@ -221,6 +224,7 @@ export const OPERATOR_RULES = {
     call: [(value) => isText(value) && value !== "", "the name of a command or a task"],
     all: FLAG,
     state: oneOf(STATES),
+    lifetime: KEY_LIFETIME,
 };
 
 /* In place of brief(), for a value that may contain a token. */

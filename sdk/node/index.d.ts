@@ -560,6 +560,12 @@ export interface LogStatus {
     migrationRows: number;
     /** The time until a failed migration is tried again. */
     migrationRetryUs: number;
+    /** The size of a service's idempotency keys. They may take half of the size limit. */
+    keysBytes: number;
+    /** The lifetime of a new idempotency key. */
+    keyLifetimeUs: number;
+    /** 0 while the idempotency keys have enough room. Otherwise a lifetime that would fit. */
+    fittingKeyLifetimeUs: number;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;

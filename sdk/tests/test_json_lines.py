@@ -117,6 +117,17 @@ def test_harmless_variants_give_the_same_data(run, export):
     assert run("load", variants) == [ROWS] * len(variants)
 
 
+def test_the_holds_of_tasks_survive_an_import(run):
+    time = "2030-01-01T00:00:00Z"
+    key = {"type": "idempotency_key", "key": "k", "time": time, "code": 0}
+    key |= {"hashes": ["0" * 24], "reply": "null"}
+    ours = {"type": "key_hold", "key": "k", "task": "ours"}
+    theirs = ours | {"task": "theirs", "until": time}
+    files = [key, ours], [key, theirs], [ours]
+    *loaded, error = run("load", ["\n".join(map(json.dumps, lines)).encode() for lines in files])
+    assert loaded == list(files[:2]) and "line 1: the hold on the key" in error
+
+
 def test_other_variants_name_the_line_and_the_cause(run, export):
     cases = [
         (codecs.BOM_UTF8 + b"\r\n", "the input is empty"),

@@ -69,6 +69,8 @@ struct zn_service_driver {
     bool has_pending_items; /* so the census changes as time passes */
     bool is_paused_copy;    /* at the last census */
     struct zn_census census;
+    uint64_t records_bytes_max; /* of the store, for the read that takes the census */
+    struct zn_key_usage keys;   /* from the last census */
 };
 
 /* Gives the scheduler a turn. The caller holds the lock, so the node is still open. */
@@ -203,17 +205,22 @@ static void on_census_read(int status, void *arg)
     struct zn_service_driver *driver = arg;
     const struct zn_store store =
         zn_core_store(&driver->core, status == 0 ? zn_log_txn(driver->raft) : NULL);
-    bool is_taken = store.txn && zn_census_take(&driver->census, &store, &driver->core.release,
-                                                guess_time_us(driver));
+    const struct zn_key_table keys = {&store, &driver->core.release.limits, guess_time_us(driver)};
+    bool is_taken =
+        store.txn && zn_census_take(&driver->census, &store, &driver->core.release, keys.now_us);
+    const struct zn_key_usage usage =
+        is_taken ? zn_keys_usage(&keys, driver->records_bytes_max) : (struct zn_key_usage){};
     struct zn_work work = {.store = store, .copy_id = atomic_load(&driver->copy_id)};
     if (store.txn)
         zn_work_begin(&work);
     zn_mutex_lock(&driver->lock);
     if (store.txn)
         driver->is_paused_copy = zn_work_is_paused(&work);
+    if (is_taken)
+        driver->keys = usage;
     driver->is_counting = false;
     driver->has_fresh_census = is_taken;
-    driver->has_pending_items = !is_taken || driver->census.n > 0;
+    driver->has_pending_items = !is_taken || driver->census.n > 0 || usage.fitting_us != 0;
     zn_mutex_unlock(&driver->lock);
 }
 
@@ -312,6 +319,7 @@ static void start_census(struct zn_service_driver *driver, const struct zn_exten
     show_census(driver);
     driver->next_census_us = facts->now_us + CENSUS_US;
     driver->census_index = facts->applied_index;
+    driver->records_bytes_max = facts->records_bytes_max;
     driver->is_counting = zn_reads_start(driver->raft->calls, CENSUS_US / ZN_MS, on_census_read,
                                          driver, ZN_COMPLETION_DIRECT, ZN_NO_CHARGE) == 0;
     driver->has_pending_items = true;
@@ -418,6 +426,11 @@ static void describe(struct zmqnet_raft_status *status, void *arg)
     show_census(driver);
     status->paused = driver->owner.is_paused || driver->is_paused_copy;
     uint32_t counted_n = driver->raft->calls->view.keeps_state ? driver->shown.n : 0;
+    if (driver->raft->calls->view.keeps_state) {
+        status->keys_bytes = driver->keys.bytes;
+        status->key_lifetime_us = driver->keys.lifetime_us;
+        status->fitting_key_lifetime_us = driver->keys.fitting_us;
+    }
     free(driver->rows);
     driver->rows = calloc(release->functions_n + counted_n + 1, sizeof *driver->rows);
     size_t n = release->functions_n;

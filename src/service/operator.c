@@ -374,3 +374,20 @@ int zmqnet_service_resume(const struct zmqnet_operator *op, bool *was_paused,
     json_decref(request);
     return rc;
 }
+
+int zmqnet_service_shorten_keys(const struct zmqnet_operator *op, uint64_t lifetime_ms,
+                                uint64_t *new_lifetime_ms, struct zmqnet_diag *diag)
+{
+    if (lifetime_ms > ZN_KEY_LIFETIME_MAX_US / ZN_MS)
+        return zn_error_set(diag, ZMQNET_EINVAL, "the lifetime must be at most 10 years");
+    json_t *reply, *request = lifetime_ms == 0
+                                  ? json_pack("{ss}", "admin", "shorten_keys")
+                                  : json_pack("{sssI}", "admin", "shorten_keys", "lifetime_us",
+                                              (json_int_t)(lifetime_ms * ZN_MS));
+    int rc = ask(op, request, true, &reply, diag);
+    if (new_lifetime_ms)
+        *new_lifetime_ms = number_of(reply, "lifetime_us") / ZN_MS;
+    json_decref(reply);
+    json_decref(request);
+    return rc;
+}

@@ -205,6 +205,7 @@ static int describe_release(struct zn_task_pool *pool, const struct zmqnet_core_
         .oldest_version = n > 0 ? given[0].version - 1 : 1,
         .id = zn_slice_of(options->release ? options->release : ""),
         .skips_backup = options->skips_upgrade_backup,
+        .key_lifetime_ms = options->key_lifetime_ms,
         .migrate = migrate,
         .arg = pool,
     };

@@ -84,8 +84,9 @@
     X(staged_bytes, 0, 0, 1 << 20)                                                                 \
     /* A transactional program without shards uses the service core (work.h). */                   \
     X(core, 0, 0, 1)                                                                               \
-    X(work_batch, 0, 0, 256)    /* items in one transaction of the core; 0: as in production */    \
-    X(keys_max, 0, 0, 100)      /* idempotency keys that the core keeps; 0: as in production */    \
+    X(work_batch, 0, 0, 256) /* items in one transaction of the core; 0: as in production */       \
+    X(keys_max, 0, 0, 100)   /* about so many idempotency keys fit; 0: as in production */         \
+    X(task_keys, 0, 0, 1)    /* tasks use idempotency keys, and an operator shortens all keys */   \
     X(periodic_ms, 0, 0, 10000) /* the interval of the periodic command, at least 10; 0: none */   \
     /* If not 0: from this time until the faults have ended, no call wakes the scheduler. */       \
     X(quiet_from_ms, 0, 0, 1000000)                                                                \

@@ -897,6 +897,7 @@ static void use_core(struct sim_plan *plan, struct zn_rand *r)
     plan->core = 1;
     plan->work_batch = PICK(r, 0, 1, 1, 2, 3);
     plan->keys_max = PICK(r, 0, 0, 2, 4);
+    plan->task_keys = plan->keys_max != 2; /* the keys of tasks would fill so small a share */
     plan->periodic_ms = PICK(r, 0, 0, 0, 300, 2000); /* it wakes the scheduler too */
     uint32_t at_ms = 3000 + below(r, 4000);
     if (one_in(r, 2))

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "records/limits.h"
+#include "service/core/keys.h"
 #include "service/pool.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
@@ -21,13 +23,16 @@
 #define DELAY_MAX_US (4 * ZN_SECOND)
 #define SHORT_TIMEOUT_MS 1000
 #define LONG_MS_MAX 9000 /* longer than a drain waits */
-#define KEY_AGE_US (2 * ZN_SECOND)
+#define KEY_LIFETIME_US (2 * ZN_SECOND)
+#define KEY_BYTES 220         /* about the size of one key in the store */
 #define CALL_US (150 * ZN_MS) /* the mean time between two calls of sim_work_main() in a cluster */
 #define IDLE_US (2 * ZN_SECOND)
 #define UNHARMED_US (5 * ZN_SECOND)
 
 #define RETRY "{\"admin\":\"retry\",\"state\":\"suspended\"}" /* only the first batch */
 #define RETRY_ONE "{\"admin\":\"retry\",\"ids\":[\"%.*s\"]}"
+#define SHORTEN_KEYS "{\"admin\":\"shorten_keys\",\"lifetime_us\":1000000}"
+#define RESTORE_KEYS "{\"admin\":\"shorten_keys\"}"
 #define RESET_CLOCK "{\"admin\":\"reset_clock\"}"
 #define RESUME "{\"admin\":\"resume\"}"
 
@@ -56,11 +61,13 @@ struct timer {
 struct task {
     uint32_t number;
     char id[ZMQNET_TASK_ID_BYTES];
+    bool holds_key; /* a call with its idempotency key has committed */
 };
 
 struct key {
     struct moment stored;
-    uint32_t number; /* of the ticket */
+    uint64_t shortened_n; /* of the log's executions, when the key was stored */
+    uint32_t number;      /* of the ticket */
     uint32_t version;
     int code;
     uint64_t reply;
@@ -85,11 +92,13 @@ static struct replica {
     uint32_t running_n[FUNCTIONS]; /* in the present process */
     /* In its store. An item that waits for an operator or for a far future is not pending. */
     uint32_t pending_n, suspended_n;
+    uint64_t keys_n;
     uint64_t periodic_runs_n;
     char retry[96]; /* a request that retries one of the suspended items */
 
     /* Of the present execution. */
     bool is_repeat;
+    bool may_repeat, must_repeat; /* the key may, or must, have an outcome */
     struct key expected;
     uint64_t reply;
 } replicas[SIM_REPLICAS_MAX][SIM_PLAIN_LOGS_MAX];
@@ -99,8 +108,12 @@ static struct executions {
     uint64_t time_us, clock_us; /* of the last one */
     uint64_t executed_us;       /* when the last one ran */
     uint64_t step_us;           /* when a scheduler's step was last executed */
+    uint64_t lifetime_us;       /* of keys, at the last execution */
+    uint64_t shortened_n;       /* the executions during which that lifetime was shortened */
     /* Each time that was earlier than that of the previous execution. */
-    uint64_t *rewinds_us;
+    struct rewind {
+        uint64_t from_us, to_us;
+    } * rewinds;
     size_t rewinds_n, rewinds_capacity;
     struct {
         const struct sim_host *host;
@@ -196,7 +209,7 @@ static uint64_t earliest_since(const struct sim_host_log *log, struct moment mom
 {
     const struct executions *all = &executions[log->number];
     for (size_t i = (size_t)moment.rewinds_n; i < all->rewinds_n; i++)
-        moment.time_us = sim_min(moment.time_us, all->rewinds_us[i]);
+        moment.time_us = sim_min(moment.time_us, all->rewinds[i].to_us);
     return moment.time_us;
 }
 
@@ -205,9 +218,9 @@ void sim_work_before_execution(const struct sim_host_log *log, const struct zmqn
 {
     struct executions *all = &executions[log->number];
     if (request->time_us < all->time_us) {
-        all->rewinds_us = sim_grow(all->rewinds_us, &all->rewinds_capacity, all->rewinds_n + 1,
-                                   sizeof *all->rewinds_us);
-        all->rewinds_us[all->rewinds_n++] = request->time_us;
+        all->rewinds = sim_grow(all->rewinds, &all->rewinds_capacity, all->rewinds_n + 1,
+                                sizeof *all->rewinds);
+        all->rewinds[all->rewinds_n++] = (struct rewind){all->time_us, request->time_us};
     }
     all->time_us = request->time_us;
     all->clock_us = txn->clock_us;
@@ -216,6 +229,11 @@ void sim_work_before_execution(const struct sim_host_log *log, const struct zmqn
         all->step_us = sim_now_us();
     sim_world.core_calls_n += request->authority != ZMQNET_AUTHORITY_ORDINARY ||
                               request->body_bytes == sizeof(struct ticket);
+    const struct zn_store store = {(zmqnet_txn *)txn, true, nullptr};
+    const struct zn_key_table keys = {&store, &ZN_CORE_LIMITS, request->time_us};
+    const uint64_t shortened_us = zn_keys_lifetimes(&keys).shortened_us;
+    all->lifetime_us = shortened_us != 0 ? shortened_us : KEY_LIFETIME_US;
+    all->shortened_n += shortened_us != 0;
     replica_of(log)->is_repeat = false;
 }
 
@@ -268,7 +286,7 @@ static void enqueue_task(zmqnet_txn *txn)
     struct task task;
     if (get(txn, TASK, slot, &task, sizeof task) && has_item(txn, &task))
         return;
-    task.number = (uint32_t)effects_n;
+    task = (struct task){.number = (uint32_t)effects_n};
     effects = sim_grow(effects, &effects_capacity, effects_n + 1, sizeof *effects);
     effects[effects_n++] = (struct effects){.bad_runs_n = sim_one_in(4) ? sim_random_below(8) : 0};
     const struct ticket ticket = ticket_of(TASK, slot, task.number);
@@ -352,15 +370,64 @@ static int tick(struct sim_host_log *log, const struct zmqnet_request *request, 
 
 /* ---- idempotency keys ---- */
 
-static bool may_be_evicted(const struct sim_host_log *log, zmqnet_txn *txn, const struct key *key)
+/* Measures the records, instead of trusting the core's total. */
+static uint64_t keys_bytes(zmqnet_txn *txn)
 {
-    uint32_t newer_n = 0; /* including the key itself */
-    struct key other;
-    for (uint32_t slot = 0; slot < KEYS; slot++)
-        if (get(txn, KEY, slot, &other, sizeof other))
-            newer_n +=
-                other.stored.time_us >= key->stored.time_us || has_rewound_since(log, other.stored);
-    return sim_world.plan->keys_max != 0 && newer_n > sim_world.plan->keys_max;
+    const struct zn_store store = {txn, true, nullptr};
+    uint64_t bytes = 0;
+    for (const char *kind = "ehk"; *kind; kind++) {
+        struct zn_store_key prefix;
+        zn_store_key(&store, &prefix, (enum zn_record_kind)(*kind));
+        const struct zmqnet_key_range range = zn_store_range(&prefix);
+        for (struct zmqnet_record record = {}; zn_store_next(&store, &range, &record);)
+            bytes += record.key_bytes + record.value_bytes + ZN_RECORD_OVERHEAD_BYTES;
+    }
+    return bytes;
+}
+
+static bool has_expired(const struct sim_host_log *log, const struct key *key)
+{
+    const struct executions *all = &executions[log->number];
+    return !has_rewound_since(log, key->stored) &&
+           all->time_us > key->stored.time_us + all->lifetime_us;
+}
+
+static bool must_be_kept(const struct sim_host_log *log, const struct key *key)
+{
+    const struct executions *all = &executions[log->number];
+    const uint64_t lifetime_us = key->shortened_n == all->shortened_n ? KEY_LIFETIME_US : ZN_SECOND;
+    uint64_t start_us = key->stored.time_us;
+    for (size_t i = (size_t)key->stored.rewinds_n; i < all->rewinds_n; i++) {
+        if (all->rewinds[i].from_us > start_us + lifetime_us)
+            return false; /* it has expired before the time went back */
+        start_us = sim_min(start_us, all->rewinds[i].to_us);
+    }
+    return all->time_us <= start_us + lifetime_us;
+}
+
+/* Half of the tasks derive their key from their id. The core can attribute the other keys only to
+ * a task that is running. */
+static int call_with_key_of_task(const struct sim_host_log *log,
+                                 const struct zmqnet_request *request, zmqnet_txn *txn,
+                                 const struct ticket *ticket)
+{
+    struct task task;
+    struct zn_item item;
+    const bool has_id = number_of(ticket) % 2 == 0;
+    if (!get(txn, TASK, ticket->slot, &task, sizeof task) || task.number != number_of(ticket) ||
+        !zn_item_find(&(struct zn_store){txn, true, nullptr}, zn_slice_of(task.id), &item) ||
+        (!has_id && item.state != ZN_ITEM_RUNNING))
+        return 0;
+    char key[64];
+    const int key_bytes = snprintf(key, sizeof key, "%s:%u", has_id ? task.id : "", task.number);
+    if (zmqnet_txn_is_repeat(txn, request, key, (size_t)key_bytes) || txn->error != 0)
+        return 0;
+    if (task.holds_key)
+        SIM_FAIL(WORK, log->host, "log %u: task %u runs its command twice, in spite of its key",
+                 log->number, task.number);
+    task.holds_key = true;
+    put(txn, TASK, ticket->slot, &task, sizeof task);
+    return 0;
 }
 
 static int call_with_key(struct sim_host_log *log, const struct zmqnet_request *request,
@@ -375,33 +442,51 @@ static int call_with_key(struct sim_host_log *log, const struct zmqnet_request *
     check_meaning(log, ticket);
     struct key key;
     bool was_used = get(txn, KEY, ticket->slot, &key, sizeof key);
-    bool is_dated = was_used && !has_rewound_since(log, key.stored);
-    bool has_expired = is_dated && request->time_us > key.stored.time_us + KEY_AGE_US;
-    ZN_SOMETIMES(has_expired, "an idempotency key is used again after it has expired");
+    replica->may_repeat = was_used && !has_expired(log, &key);
+    replica->must_repeat = was_used && must_be_kept(log, &key);
+    ZN_SOMETIMES(was_used && !replica->may_repeat,
+                 "an idempotency key is used again after it has expired");
     struct zmqnet_request call = *request;
     call.body_bytes = offsetof(struct ticket, version);
     replica->is_repeat = zmqnet_txn_is_repeat(txn, &call, &(char){(char)('a' + ticket->slot)}, 1);
     if (replica->is_repeat) {
-        if (!was_used || has_expired)
-            SIM_FAIL(WORK, log->host, "log %u: key %u is new or has expired, but has an outcome",
-                     log->number, ticket->slot);
         replica->expected = key;
         if (key.code == 0 && key.version < sim_since_of(version))
             replica->expected.code = ZMQNET_CODE_RESULT_GONE;
         else if (key.number != number_of(ticket))
             replica->expected.code = ZMQNET_CODE_KEY_REUSED;
-        ZN_SOMETIMES(replica->expected.code == ZMQNET_CODE_RESULT_GONE,
+        ZN_SOMETIMES(replica->may_repeat && replica->expected.code == ZMQNET_CODE_RESULT_GONE,
                      "the result of an idempotency key is from before a migration");
         return 0;
     }
-    if (is_dated && !has_expired && !may_be_evicted(log, txn, &key))
+    if (replica->must_repeat)
         SIM_FAIL(WORK, log->host, "log %u: key %u has lost its outcome after %" PRIu64 " us",
                  log->number, ticket->slot, request->time_us - key.stored.time_us);
+    if (sim_world.plan->keys_max != 0 && keys_bytes(txn) >= sim_world.plan->keys_max * KEY_BYTES)
+        SIM_FAIL(WORK, log->host, "log %u: accepts a key, although there is no room", log->number);
     replica->reply = sim_random_below(UINT32_MAX);
-    key = (struct key){present(log, request), number_of(ticket), version, draw_ending(txn),
-                       replica->reply};
+    key = (struct key){present(log, request), executions[log->number].shortened_n,
+                       number_of(ticket),     version,
+                       draw_ending(txn),      replica->reply};
     put(txn, KEY, ticket->slot, &key, sizeof key);
     return key.code;
+}
+
+/* A call may be refused only if the share is full, and the refusal must delete the expired keys. */
+static void check_refusal(const struct sim_host_log *log, zmqnet_txn *txn)
+{
+    const struct zn_store store = {txn, true, nullptr};
+    struct zn_key_outcome outcome;
+    struct key key;
+    if (replica_of(log)->must_repeat || sim_world.plan->keys_max == 0)
+        SIM_FAIL(WORK, log->host, "log %u: refuses a key that needs no room", log->number);
+    for (uint32_t slot = 0; slot < KEYS; slot++)
+        if (get(txn, KEY, slot, &key, sizeof key) && has_expired(log, &key) &&
+            zn_keys_find(&store, (struct zn_slice){&(char){(char)('a' + slot)}, 1}, &outcome))
+            SIM_FAIL(WORK, log->host, "log %u: has no room, but keeps the expired key %u",
+                     log->number, slot);
+    if (keys_bytes(txn) < sim_world.plan->keys_max * KEY_BYTES)
+        SIM_FAIL(WORK, log->host, "log %u: refuses a key, although there is room", log->number);
 }
 
 void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *txn, int code,
@@ -410,6 +495,13 @@ void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *
     const struct replica *replica = replica_of(log);
     if (!replica->is_repeat || txn->error != 0)
         return;
+    if (code == ZMQNET_CODE_KEYS_FULL) {
+        check_refusal(log, (zmqnet_txn *)txn);
+        return;
+    }
+    if (!replica->may_repeat)
+        SIM_FAIL(WORK, log->host, "log %u: a key is new or has expired, but has an outcome",
+                 log->number);
     const struct key *first = &replica->expected;
     bool has_reply =
         reply_bytes == sizeof first->reply && memcmp(reply, &first->reply, reply_bytes) == 0;
@@ -456,7 +548,9 @@ bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *req
     check_copy(log, request);
     if (!sim_world.plan->apply_in_loop)
         sim_program_take_time(log);
-    if (!is_timer) {
+    if (request->authority == ZMQNET_AUTHORITY_TASK) {
+        *code = call_with_key_of_task(log, request, txn, ticket);
+    } else if (!is_timer) {
         *code = call_with_key(log, request, txn, ticket);
         *reply = &replica_of(log)->reply;
         *reply_bytes = sizeof replica_of(log)->reply;
@@ -466,6 +560,21 @@ bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *req
         *code = tick(log, request, txn);
     }
     return true;
+}
+
+/* The outcome is checked where the call is executed. */
+static void on_result(const zmqnet_result *result, void *arg)
+{
+    const struct sim_host *host = arg;
+    sim_note(SIM_DETAIL, host->name, "a call to the core ends: %s, code %d",
+             zmqnet_error_name(result->status), result->code);
+}
+
+static void append(struct sim_host_log *log, enum zmqnet_authority authority, const void *body,
+                   size_t bytes)
+{
+    const struct zmqnet_raft_call options = {.timeout_ms = 1500, .authority = authority};
+    (void)!zmqnet_raft_append_async(log->raft, body, bytes, &options, on_result, log->host);
 }
 
 /* ---- tasks ---- */
@@ -496,7 +605,7 @@ static int misbehave(zmqnet_task *task)
     return -1;
 }
 
-static int run_task(zmqnet_task *task, const struct sim_host_log *log, enum function function,
+static int run_task(zmqnet_task *task, struct sim_host_log *log, enum function function,
                     uint32_t duration_ms)
 {
     if (task->body_bytes != sizeof(struct ticket) || number_of(task->body) >= effects_n)
@@ -514,6 +623,8 @@ static int run_task(zmqnet_task *task, const struct sim_host_log *log, enum func
         SIM_FAIL(WORK, log->host, "log %u: task %u is done, and runs again without a fault",
                  log->number, number);
 
+    if (sim_world.plan->task_keys)
+        append(log, ZMQNET_AUTHORITY_TASK, task->body, task->body_bytes);
     int code = 0;
     if (effects[number].bad_runs_n > 0) {
         effects[number].bad_runs_n--;
@@ -609,6 +720,7 @@ void sim_work_check_records(const struct sim_host_log *log, zmqnet_txn *txn)
             replica->pending_n++;
         }
     }
+    replica->keys_n = zn_store_count_kind(&store, ZN_RECORD_OUTCOME);
     const struct zmqnet_key_range timers = {.prefix = (char[]){'w', TIMER}, .prefix_bytes = 2};
     if (items_n != zmqnet_txn_count(txn, &timers))
         SIM_FAIL(WORK, log->host, "log %u: has %u timers, but %" PRIu64 " are set", log->number,
@@ -649,10 +761,11 @@ int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
     if (plan->work_batch != 0)
         limits->batch_max = limits->scan_max = plan->work_batch;
     if (plan->keys_max != 0)
-        limits->keys_max = plan->keys_max;
+        limits->keys_bytes_max = plan->keys_max * KEY_BYTES;
     limits->backoff_max_us = ZN_SECOND;
     limits->postponement_us = ZN_SECOND / 2;
-    limits->key_age_us = KEY_AGE_US;
+    limits->key_lifetime_us = KEY_LIFETIME_US;
+    limits->key_sweep_us = ZN_SECOND / 4;
     return zn_task_pool_attach(log->now.pool, log->raft, false, diag);
 }
 
@@ -669,21 +782,6 @@ void sim_work_close(struct sim_host *host)
 {
     for (unsigned log = 0; log < host->now.logs_n; log++)
         zn_task_pool_close(&host->logs[log].now.pool);
-}
-
-/* The outcome is checked where the call is executed. */
-static void on_result(const zmqnet_result *result, void *arg)
-{
-    const struct sim_host *host = arg;
-    sim_note(SIM_DETAIL, host->name, "a call to the core ends: %s, code %d",
-             zmqnet_error_name(result->status), result->code);
-}
-
-static void append(struct sim_host_log *log, enum zmqnet_authority authority, const void *body,
-                   size_t bytes)
-{
-    const struct zmqnet_raft_call options = {.timeout_ms = 1500, .authority = authority};
-    (void)!zmqnet_raft_append_async(log->raft, body, bytes, &options, on_result, log->host);
 }
 
 static void on_resumed(const zmqnet_result *result, void *is_resumed)
@@ -713,6 +811,8 @@ void *sim_work_main(void *arg)
         bool is_busy = !is_quiet() && sim_world.load == SIM_LOAD_FULL;
         if (is_busy && !request && sim_one_in(8))
             request = sim_one_in(2) ? RETRY : RESET_CLOCK;
+        if (is_busy && !request && sim_world.plan->task_keys && sim_one_in(16))
+            request = sim_one_in(3) ? SHORTEN_KEYS : RESTORE_KEYS;
         const struct ticket ticket = ticket_of(KEY, sim_random_below(KEYS), sim_one_in(8));
         if (is_busy || phase == QUIET)
             resume_copy(log);
@@ -762,6 +862,13 @@ static void await_replica(const struct sim_host_log *log)
         sim_keep_waiting(&wait, "log %u: the scheduler %s, with %u pending and %u suspended items",
                          log->number, is_idle(log->number) ? "stalls" : "keeps appending",
                          replica->pending_n, replica->suspended_n);
+    }
+    wait = sim_wait_for(log->host);
+    while (replica->keys_n > 0) {
+        if (may_be_ahead(log->number))
+            requests[log->number] = RESET_CLOCK;
+        sim_keep_waiting(&wait, "log %u: %" PRIu64 " idempotency keys never expire", log->number,
+                         replica->keys_n);
     }
     wait = sim_wait_for(log->host);
     uint64_t runs_n = replica->periodic_runs_n;

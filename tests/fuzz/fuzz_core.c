@@ -167,7 +167,8 @@ static void open_release(struct zn_sandbox_release *release, struct zn_sandbox *
     assert(zn_core_open(&release->core, functions, 3, NULL) == 0);
     release->core.execute = execute;
     release->core.release.is_of_package = true;
-    release->core.release.limits.keys_max = release->core.release.limits.scan_max = 3;
+    release->core.release.limits.scan_max = 3;
+    release->core.release.limits.keys_bytes_max = 600;
     assert(zn_release_describe(&release->core.release, &options, NULL) == 0);
     assert(zn_sandbox_join(release, sandbox) == 0);
 }

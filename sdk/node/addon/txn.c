@@ -184,14 +184,14 @@ napi_value addon_txn_is_repeat(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
     zmqnet_txn *txn = txn_of(env, &arguments);
-    struct key key;
+    struct key key, task;
     void *spelling = NULL;
     size_t bytes = 0;
-    if (!txn || !copy_text(env, arguments.at[3], &spelling, &bytes))
+    if (!txn || !copy_text(env, arguments.at[4], &spelling, &bytes))
         return NULL;
-    bool is_repeat =
-        zn_core_is_repeat(txn, read_text(env, arguments.at[2], &key),
-                          (struct zn_slice){spelling, bytes}, js_to_bool(env, arguments.at[4]));
+    bool is_repeat = zn_core_is_repeat(
+        txn, read_text(env, arguments.at[2], &key), read_text(env, arguments.at[3], &task),
+        (struct zn_slice){spelling, bytes}, js_to_bool(env, arguments.at[5]));
     free(spelling);
     return js_bool(env, is_repeat);
 }

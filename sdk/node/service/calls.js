@@ -5,8 +5,9 @@ import { AUTHORITIES, AUTHORITY, SERVICE_RULES, checkOptions, ownOptions } from 
 import { CODE_FAILED, Failed, NeverSent, Refused, STATUS, Unknown, errorOf } from "../errors.js";
 import { explain, reword } from "../explain.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
-import { ABORTED, NOT_YET } from "./executor.js";
+import { ABORTED, MALFORMED, NOT_YET } from "./executor.js";
 import { makeOperator } from "./operator.js";
+import { runningTask } from "./tasks.js";
 import { findInexactInteger, roundedInteger, writeArguments } from "./values.js";
 
 const RETRY_MS = 50;
@@ -62,12 +63,13 @@ export function read(host, body, options) {
 }
 
 /* `values` are all that the program has passed. A second one may be the index from map(). */
-export function bodyOf({ version, since }, name, [args = {}, more], key) {
+export function bodyOf({ version, since }, name, [args = {}, more], key, task) {
     if (typeof more === "object" && more !== null)
         throw new TypeError(
             `${name} takes one object with its arguments. Pass call options to using()`,
         );
     let tail = key === undefined ? "" : `,"key":${JSON.stringify(key)}`;
+    if (key !== undefined && task) tail += `,"task":${JSON.stringify(task)}`;
     if (version > 1) tail += `,"version":${version}`;
     if (since.has(name)) tail += `,"since":${since.get(name)}`;
     return `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
@@ -134,7 +136,20 @@ function watch(host, body, options) {
     };
 }
 
-/* `options` are those of using(), with a timeout and perhaps an authority.
+/* A call with a key names the running task, if any, so that the service keeps the key for it. */
+function command(definition, host, options, name, values) {
+    const body = bodyOf(definition, name, values, options.key);
+    const task = options.key !== undefined && (runningTask.getStore() ?? options.task);
+    if (!task) return append(host, body, options);
+    return append(host, bodyOf(definition, name, values, options.key, task), options).catch(
+        (error) => {
+            if (!(error instanceof Refused) || error.code !== MALFORMED) throw error;
+            return append(host, body, options); // a leader of 0.5.0 refuses the member `task`
+        },
+    );
+}
+
+/* `options` are those of using(), with a timeout, and perhaps an authority and a task's id.
  * `host` is a service of the Host. */
 export function makeCaller(definition, host, options) {
     const caller = {
@@ -142,12 +157,17 @@ export function makeCaller(definition, host, options) {
         using(given) {
             const more = checkOptions(given, ["key", "timeout", "signal"], SERVICE_RULES);
             const { key = options.key, timeout = options.timeout, signal = options.signal } = more;
-            return makeCaller(definition, host, ownOptions({ ...options, key, timeout, signal }));
+            const task = runningTask.getStore() ?? options.task;
+            return makeCaller(
+                definition,
+                host,
+                ownOptions({ ...options, key, timeout, signal, task }),
+            );
         },
     };
     for (const name of definition.commands.keys())
         caller[name] = async (...values) =>
-            resultOf(append(host, bodyOf(definition, name, values, options.key), options));
+            resultOf(command(definition, host, options, name, values));
     for (const name of definition.queries.keys()) {
         caller[name] = async (...values) =>
             resultOf(read(host, bodyOf(definition, name, values), options));

@@ -30,6 +30,7 @@ const OPTIONS = [
     "since",
     "storedAs",
     "removed",
+    "keyLifetime",
 ];
 const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to the fields of other releases
 const INTERVAL_MS_MIN = 10;
@@ -297,6 +298,8 @@ export class Definition {
     argumentSchemas;
     since;
     migrations;
+    /* Of an idempotency key, in milliseconds. 0 selects the default. */
+    keyLifetime;
     /* All commands, queries and tasks, by their number in the service core. */
     functions;
     /* { hash, loadedNs }. The hash identifies the release. The time is for the election, by
@@ -320,6 +323,7 @@ export class Definition {
         this.migrations = migrationsOf(migrations);
         this.version = Math.max(1, ...this.migrations.keys());
         this.since = sinceOf(options.since, [...methods, ...this.tasks.keys()], this.version);
+        this.keyLifetime = options.keyLifetime ?? 0;
         this.functions = declare(this, options.internal);
 
         const functions = [state, ...this.commands, ...this.queries, ...this.migrations];
@@ -327,6 +331,7 @@ export class Definition {
         functions.push(JSON.stringify([[...this.periodic], options.internal, [...this.since]]));
         functions.push(Array.from(this.indexes.values(), (index) => index.identity));
         functions.push(JSON.stringify(this.removed));
+        functions.push(this.keyLifetime);
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
             hash: hash.update(JSON.stringify(this.described)).digest("hex"),

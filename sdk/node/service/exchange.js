@@ -63,6 +63,7 @@ const MEMBERS = {
         { key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING },
         { version: INTEGER },
     ],
+    key_hold: [{ key: STRING, task: STRING }, { until: STRING }],
     end: [{}],
 };
 
@@ -71,8 +72,8 @@ const countRecords = (store) => DATA.reduce((n, prefix) => n + store.count(...ra
 /* ---- from the checked copy to the service ---- */
 
 export function countLines(world) {
-    const { items, keys } = world.count();
-    return 2 + countRecords(world.store) + items + keys;
+    const { items, keys, holds } = world.count();
+    return 2 + countRecords(world.store) + items + keys + holds;
 }
 
 /* The lines that an import sends to the service, after it has checked and migrated the file in
@@ -95,6 +96,10 @@ export function* linesOfWorld(world) {
     for (const { key, time_us: timeUs, code, hashes, reply, version } of world.keys()) {
         const time = writeInstant(timeUs);
         yield JSON.stringify({ type: "idempotency_key", key, time, code, hashes, reply, version });
+    }
+    for (const { key, task, until_us: untilUs } of world.holds()) {
+        const until = untilUs ? writeInstant(untilUs) : undefined;
+        yield JSON.stringify({ type: "key_hold", key, task, until });
     }
     yield END;
 }
@@ -267,6 +272,7 @@ export class Loader {
         if (type === "row") return this.#loadRow(line);
         if (type === "field") return this.#loadField(line);
         if (type === "idempotency_key") return this.#loadOutcome(line);
+        if (type === "key_hold") return this.#loadHold(line);
         if (type in NOUNS) return this.#loadWork(line);
         const place = type === "schema" ? "first" : "last";
         throw new Mismatch(`must be the ${place} line`).at(`the line of the type ${type}`);
@@ -364,6 +370,14 @@ export class Loader {
         if (!this.#definition.canRun(kind, name))
             throw new Mismatch(`has no ${NOUNS[kind]} ${name}`).at(this.#definition.name);
         this.#definition.checkArguments(name, args);
+    }
+
+    #loadHold(line) {
+        const [key, { task }] = [parseKey(line), line];
+        const untilUs = line.until === undefined ? 0 : Math.max(parseTime(line, "until"), 1);
+        at(`the hold on the key ${show(key)}`, () =>
+            this.#put({ admin: "put_hold", key, task, until_us: untilUs }),
+        );
     }
 
     #loadOutcome(line) {

@@ -22,14 +22,14 @@ import { Mismatch, UnknownField, isA, isPlainObject, rawMember, textOf } from ".
 import { findInexactInteger, halfPair, isUnicode, writeArguments, writeResult } from "./values.js";
 import { canonicalJson } from "./values.js";
 
-const MALFORMED = 400;
+export const MALFORMED = 400;
 export const NOT_YET = 501; // the caller tries again
 /* The statuses of a command that the library has failed. */
 export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
 
 export const SCHEMA_QUERY = '{"schema":null}';
 const QUERY_MEMBERS = ["call", "args", "optional", "version", "since"];
-const COMMAND_MEMBERS = [...QUERY_MEMBERS, "key"];
+const COMMAND_MEMBERS = [...QUERY_MEMBERS, "key", "task"];
 const FORM = {
     code: MALFORMED,
     reply: 'a call is JSON of the form {"call": "name", "args": {...}}',
@@ -238,19 +238,21 @@ export class Executor {
     }
 
     #command(message, rounded, store, stamp) {
-        const { call: name, args = {}, key } = ownOptions(message);
+        const { call: name, args = {}, key, task = "" } = ownOptions(message);
         if (this.definition.commands.has(name)) this.#enter(message, store);
         if (key !== undefined && !isKey(key))
             throw new Refused(
                 MALFORMED,
                 "a key must be a string of 1 to 255 characters, without half of a surrogate pair",
             );
+        if (key && task !== "" && !isKey(task))
+            throw new Refused(MALFORMED, "`task` must be a string of at most 255 characters");
         if (key !== undefined) this.#checkValues(name, args, rounded);
         // A repeat gets its outcome even if this release would no longer accept the call.
-        if (key && store.isRepeat(key, canonicalJson([name, args]), false)) return REPEAT;
+        if (key && store.isRepeat(key, task, canonicalJson([name, args]), false)) return REPEAT;
         const call = new Call(this.definition, store, this.#currentCatalog(store), true);
         const command = this.#prepare(message, rounded, this.definition.commands);
-        if (key && store.isRepeat(key, "", true)) return REPEAT;
+        if (key && store.isRepeat(key, task, "", true)) return REPEAT;
         return { code: 0, reply: this.#run(command, call, stamp) };
     }
 

@@ -142,6 +142,9 @@ export interface ServiceOptions<State, Commands extends Methods, Queries extends
      * refused with the code 501. That migration must update or discard the function's stored timers
      * and tasks, with {@link StoredData.work}. */
     since?: Record<string, number>;
+    /** For how many milliseconds the service keeps each idempotency key, from 1 s to 10 years. The
+     * default is 24 hours. Keys that were stored with a longer lifetime keep it. */
+    keyLifetime?: number;
     /** Renames fields and tables without touching their data: `{ newName: "oldName" }`. */
     storedAs?: { [Name in keyof NoInfer<State>]?: string };
     /** The tables and fields that the service no longer has, and whose data stays stored:
@@ -475,6 +478,11 @@ export interface Operator {
      * it went back. Correct those clocks first. Timers that have fired and idempotency keys that
      * have expired are not restored. */
     resetClock(): Promise<number>;
+    /** Limits the lifetime of all idempotency keys, including the stored ones, and returns the
+     * lifetime that a new key now gets. Both are in milliseconds. A call that is repeated after
+     * that time runs again. The keys of tasks are not affected. The limit stays until a call with
+     * `null` removes it. A limit above the declared lifetime is refused. */
+    shortenKeys(lifetime: number | null): Promise<number>;
     /** Returns the service's backups on this machine, with the latest data first. These are the
      * files `*.backup` in the directory of the option `backups`, and the backups from before the
      * last upgrades. The call needs no running replica. It reads only the start of each file, and
@@ -745,8 +753,11 @@ export interface UsingOptions {
      * key with the same command and arguments, it gets the first result or refusal, and the command
      * does not run again. A different call with the same key is refused with the code 422.
      *
-     * A key is kept for 24 hours, or until 100,000 later keys have arrived. A failure is not
-     * stored, so a retry runs the command again. Queries ignore the key.
+     * A key is kept for 24 hours, unless the service declares another `keyLifetime`. A key that a
+     * task has used also lasts as long as that task, or for its whole period of retries if the task
+     * belongs to another service. If there is no room for a new key, the call is refused with the
+     * code 503, and may be repeated later. A failure is not stored, so a retry runs the command
+     * again. Queries ignore the key.
      */
     key?: string;
     /** The timeout of each call including its retries, in whole milliseconds. For a watch, it

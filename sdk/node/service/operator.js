@@ -91,5 +91,12 @@ export function makeOperator(query, command) {
             const { from_us: fromUs, to_us: toUs } = await command({ admin: "reset_clock" });
             return (fromUs - toUs) / 1000;
         },
+        async shortenKeys(lifetime) {
+            if (lifetime === undefined)
+                throw new TypeError("shortenKeys() needs a lifetime in milliseconds, or null");
+            if (lifetime !== null) checkOptions({ lifetime }, ["lifetime"], OPERATOR_RULES);
+            const request = { admin: "shorten_keys", lifetime_us: lifetime && 1000 * lifetime };
+            return (await command(request)).lifetime_us / 1000;
+        },
     };
 }

@@ -98,6 +98,7 @@ export class Release {
             info: Buffer.from(JSON.stringify(info)),
             indexes: Array.from(declarations, (text) => Buffer.from(text)),
             skipsBackup: upgradeBackup === false,
+            keyLifetime: definition.keyLifetime,
         };
     }
 

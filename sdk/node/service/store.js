@@ -85,8 +85,8 @@ export class Store {
         return addon.txnEnter(this.#live, this.#log, name, version, since);
     }
 
-    isRepeat(key, spelling, isFinal) {
-        return addon.txnIsRepeat(this.#live, this.#log, key, spelling, isFinal);
+    isRepeat(key, task, spelling, isFinal) {
+        return addon.txnIsRepeat(this.#live, this.#log, key, task, spelling, isFinal);
     }
 
     /* `key` may be null. A `timeUs` other than 0 takes the place of the delay. */

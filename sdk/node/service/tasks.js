@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Runs the attempts of tasks in the program's event loop, as the service core orders. The core
  * decides everything else: src/service/core/scheduler.h. */
-import { AsyncResource } from "node:async_hooks";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { performance } from "node:perf_hooks";
 import * as timers from "node:timers";
 import { types } from "node:util";
@@ -28,10 +28,20 @@ const root = new AsyncResource("zmqnet");
 /* An async context that inherits nothing from open(), from a request, or from another attempt. */
 export const freshContext = () => root.runInAsyncScope(() => new AsyncResource("zmqnet.task"));
 
+/* The id of the task whose attempt is running in this async context. */
+export const runningTask = new AsyncLocalStorage();
+
 /* Calls the function of a task. Throws NotYet if this release cannot read the arguments. */
-export function invoke(definition, { functionNumber, id, body, attempt }, service, signal) {
+export function invoke(definition, { functionNumber, id, body, attempt }, caller, signal) {
     const { run } = definition.tasks.get(definition.functions[functionNumber].name);
-    return run(storedArguments(definition, body), { id, attempt, signal, service });
+    // The callback of a connection pool, for example, runs outside of the attempt's context.
+    const service = { ...caller, using: (given) => runningTask.run(id, caller.using, given) };
+    return runningTask.run(id, run, storedArguments(definition, body), {
+        id,
+        attempt,
+        signal,
+        service,
+    });
 }
 
 export function outcomeOfError(error) {

@@ -13,7 +13,7 @@ import { ABORTED, Executor } from "./executor.js";
 import { ImportRequests } from "./loading.js";
 import { describeItem } from "./operator.js";
 import { Release } from "./release.js";
-import { SUCCESS, freshContext, invoke, isFailure, outcomeOfError } from "./tasks.js";
+import { SUCCESS, freshContext, invoke, isFailure, outcomeOfError, runningTask } from "./tasks.js";
 import { World } from "./world.js";
 
 const START_MS = Date.UTC(2030, 0, 1);
@@ -96,13 +96,18 @@ export class Sandbox {
         return this.#resultOf(this.#execute(JSON.stringify(request), AUTHORITIES.operator));
     }
 
-    #calls(key, authority = AUTHORITIES.ordinary) {
+    #calls(key, authority = AUTHORITIES.ordinary, task = undefined) {
         const { definition } = this.#executor;
         const { commands, queries } = definition;
         const calls = {};
         for (const name of commands.keys())
             calls[name] = (...values) =>
-                this.#resultOf(this.#execute(bodyOf(definition, name, values, key), authority));
+                this.#resultOf(
+                    this.#execute(
+                        bodyOf(definition, name, values, key, task ?? runningTask.getStore()),
+                        authority,
+                    ),
+                );
         for (const name of queries.keys())
             calls[name] = (...values) =>
                 this.#resultOf(
@@ -112,13 +117,13 @@ export class Sandbox {
     }
 
     /* `task.service`, whose calls return promises, as in production. */
-    #callerOfTask(key = undefined) {
+    #callerOfTask(task, key = undefined) {
         const names = ["key", "timeout", "signal"];
         const caller = {
             using: (given) =>
-                this.#callerOfTask(checkOptions(given, names, SERVICE_RULES).key ?? key),
+                this.#callerOfTask(task, checkOptions(given, names, SERVICE_RULES).key ?? key),
         };
-        for (const [name, call] of Object.entries(this.#calls(key, AUTHORITIES.task)))
+        for (const [name, call] of Object.entries(this.#calls(key, AUTHORITIES.task, task)))
             caller[name] = async (...values) => call(...values);
         return caller;
     }
@@ -145,7 +150,7 @@ export class Sandbox {
 
     *#attempt(order, ignoresFailures) {
         const { definition } = this.#executor;
-        const [caller, { signal }] = [this.#callerOfTask(), new AbortController()];
+        const [caller, { signal }] = [this.#callerOfTask(order.id), new AbortController()];
         let [outcome, cause] = [SUCCESS];
         try {
             const result = freshContext().runInAsyncScope(() =>

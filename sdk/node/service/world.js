@@ -92,7 +92,7 @@ export class World {
         } while (page.after);
     }
 
-    /* Returns { items, periodic, keys }. */
+    /* Returns { items, periodic, keys, holds }. */
     count() {
         return this.#ask({ admin: "count" });
     }
@@ -105,5 +105,10 @@ export class World {
     /* The idempotency keys with their outcomes, the oldest first. */
     keys() {
         return this.#all("keys", { admin: "list_keys" });
+    }
+
+    /* The holds of tasks on those keys. */
+    holds() {
+        return this.#all("holds", { admin: "list_holds" });
     }
 }

@@ -203,7 +203,7 @@ LEFT_OUT = {
     ],
     "the command `zmqnet` does this": [
         "service_(list|retry|discard)_work",
-        "service_(reset_clock|resume)",
+        "service_(reset_clock|resume|shorten_keys)",
         r"(operator|work_selection|work_item)\..*",
     ],
     "it is part of a string": ["id.*", "retry_token.*", "diag.*"],

@@ -167,7 +167,7 @@ static int on_build_index(zmqnet_txn *txn, uint32_t id, struct zn_slice declarat
 }
 
 /* Describes `release` by given.options, which is (version, oldest_version, id, info, indexes,
- * skips_backup). Raises an exception if it returns false. */
+ * skips_backup, key_lifetime_ms). Raises an exception if it returns false. */
 static bool describe(struct zn_release *release, struct rollout *rollout, PyObject *given)
 {
     struct zn_release_options options = {.migrate = on_migrate,
@@ -179,10 +179,11 @@ static bool describe(struct zn_release *release, struct rollout *rollout, PyObje
     Py_ssize_t id_bytes, info_bytes;
     PyObject *list, *tuple = PyObject_GetAttrString(given, "options");
     int skips_backup;
+    unsigned long long key_lifetime_ms;
     bool is_valid =
-        tuple && PyArg_ParseTuple(tuple, "IIy#y#O!p", &options.version, &options.oldest_version,
+        tuple && PyArg_ParseTuple(tuple, "IIy#y#O!pK", &options.version, &options.oldest_version,
                                   &options.id.at, &id_bytes, &options.info.at, &info_bytes,
-                                  &PyList_Type, &list, &skips_backup);
+                                  &PyList_Type, &list, &skips_backup, &key_lifetime_ms);
     Py_ssize_t n = is_valid ? PyList_Size(list) : 0;
     struct zn_slice *indexes = calloc((size_t)n + 1, sizeof *indexes);
     if (is_valid && !indexes)
@@ -198,6 +199,7 @@ static bool describe(struct zn_release *release, struct rollout *rollout, PyObje
         options.indexes = indexes;
         options.indexes_n = (uint32_t)n;
         options.skips_backup = skips_backup;
+        options.key_lifetime_ms = key_lifetime_ms;
         *rollout = (struct rollout){Py_NewRef(given), PyDict_New()};
         is_valid = rollout->results != NULL;
     }

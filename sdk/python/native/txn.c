@@ -243,13 +243,15 @@ static PyObject *enter(struct txn *txn, PyObject *args)
 
 static PyObject *is_repeat(struct txn *txn, PyObject *args)
 {
-    const char *key, *spelling;
-    Py_ssize_t key_bytes, spelling_bytes;
+    const char *key, *task, *spelling;
+    Py_ssize_t key_bytes, task_bytes, spelling_bytes;
     int is_final;
-    if (!PyArg_ParseTuple(args, "s#y#p", &key, &key_bytes, &spelling, &spelling_bytes, &is_final) ||
+    if (!PyArg_ParseTuple(args, "s#s#y#p", &key, &key_bytes, &task, &task_bytes, &spelling,
+                          &spelling_bytes, &is_final) ||
         !is_usable(txn))
         return NULL;
     return PyBool_FromLong(zn_core_is_repeat(txn->txn, (struct zn_slice){key, (size_t)key_bytes},
+                                             (struct zn_slice){task, (size_t)task_bytes},
                                              (struct zn_slice){spelling, (size_t)spelling_bytes},
                                              is_final));
 }

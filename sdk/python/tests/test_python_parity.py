@@ -161,7 +161,7 @@ LEFT_OUT = {
     "txn_enter_versioned": "each call carries its version and its function's `since` by itself",
     "migrate_work": "a migration has `data.work()`",
     "task_wait": "a task is interrupted or cancelled, so it need not ask",
-    "service_list_work service_retry_work service_discard_work service_resume service_reset_clock": "the command `zmqnet` does this",
+    "service_list_work service_retry_work service_discard_work service_resume service_reset_clock service_shorten_keys": "the command `zmqnet` does this",
     "raft_txn": "a service reads its records only in queries",
     "raft_copy_reply": "the package keeps a reply alive for as long as the library needs it",
     "observe callbacks.logger callbacks.log_level callbacks.on_event callbacks.on_close": "for C libraries; the HTTP server is the only user, and a program has `on_event` and `logging`",

@@ -837,10 +837,8 @@ def test_the_records_of_an_expired_key_are_deleted():
     assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
 
 
-@pytest.mark.parametrize(
-    "size, kept", [(0, 100_000), ((1 << 20) - 200, 64)], ids=["number", "bytes"]
-)
-def test_the_oldest_keys_make_room(size, kept):
+def test_large_results_evict_no_key():
+    size, keys_n = (1 << 20) - 200, 66
     runs = collections.Counter()
 
     @dataclass
@@ -851,11 +849,11 @@ def test_the_oldest_keys_make_room(size, kept):
             return "x" * size
 
     echo = Sandbox(Echo)
-    for n in [*range(kept + 2), 2, 1]:
+    for n in [*range(keys_n), 2, 1]:
         assert call(echo, "echo", f"{n:06}", n=n)[0] == 0
     store = echo._world.read()
-    assert store.count(b"k", b"l") == store.count(b"e", b"f") == kept
-    assert (runs[1], runs[2]) == (2, 1)
+    assert store.count(b"k", b"l") == store.count(b"e", b"f") == keys_n
+    assert set(runs.values()) == {1}
 
 
 # ---- tables ----

@@ -174,7 +174,7 @@ class Txn:
     def authority(self) -> int: ...
     def enter(self, name: str, version: int, since: int, /) -> int:
         """Counts the call under this function. Returns 0, or the code of a refusal."""
-    def is_repeat(self, key: str, spelling: bytes, is_final: bool, /) -> bool:
+    def is_repeat(self, key: str, task: str, spelling: bytes, is_final: bool, /) -> bool:
         """zn_core_is_repeat() of src/service/core/core.h."""
     def set_timer(
         self, key: str | None, delay_us: int, time_us: int, command: str, body: bytes, /

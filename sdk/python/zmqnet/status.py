@@ -290,6 +290,12 @@ class LogStatus:
     """The records that the running migration has handled in its present phase."""
     migration_retry_us: int
     """The time until a failed migration is tried again."""
+    keys_bytes: int
+    """The size of a service's idempotency keys. They may take half of the size limit."""
+    key_lifetime_us: int
+    """The lifetime of a new idempotency key."""
+    fitting_key_lifetime_us: int
+    """0 while the idempotency keys have enough room. Otherwise a lifetime that would fit."""
     # END GENERATED
 
 

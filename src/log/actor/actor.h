@@ -81,11 +81,6 @@ struct zn_actor {
     _Atomic(const char *) careless_callback;
 };
 
-static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
-{
-    return a_us < b_us ? a_us : b_us;
-}
-
 /* Returns the hash that names a log in message headers, or 0 for the log without a name. */
 static inline uint64_t zn_actor_name_hash(const char *name)
 {

@@ -128,6 +128,41 @@ static void examine_attempts(struct zn_findings *f, const char *name,
               overdue.functions, name);
 }
 
+/* Rounds down, and writes what `zmqnet shorten-keys` accepts. */
+static const char *lifetime_text(uint64_t lifetime_us, char text[static 24])
+{
+    const uint64_t seconds = lifetime_us / ZN_SECOND;
+    if (seconds >= 2 * 3600 || seconds == 3600)
+        snprintf(text, 24, "%" PRIu64 "h", seconds / 3600);
+    else if (seconds >= 2 * 60)
+        snprintf(text, 24, "%" PRIu64 "m", seconds / 60);
+    else
+        snprintf(text, 24, "%" PRIu64 "s", seconds);
+    return text;
+}
+
+static void examine_keys(struct zn_findings *f, const struct zmqnet_raft_status *log)
+{
+    const uint64_t share_bytes = log->records_bytes_max / 2;
+    if (log->fitting_key_lifetime_us == 0 || share_bytes == 0)
+        return;
+    if (log->keys_bytes >= share_bytes)
+        ZN_FOUND(f, KEYS_FULL, "", true,
+                 "There is no room for more idempotency keys, so calls with new keys are refused.");
+    else
+        ZN_FOUND(f, KEYS_FULL, "", true, "Idempotency keys take %u%% of the room for them.",
+                 (unsigned)(100 * (double)log->keys_bytes / (double)share_bytes));
+    char present[24], fitting[24];
+    lifetime_text(log->fitting_key_lifetime_us, fitting);
+    ZN_ADVISE(
+        f,
+        "Keys are kept for %s, and may take %" PRIu64 " bytes, which is half of "
+        "`records_bytes_max`. At the recent rate of calls, a lifetime of %s would fit. Raise "
+        "that limit. Or, if no caller repeats a call after %s, run: zmqnet shorten-keys%s%s %s",
+        lifetime_text(log->key_lifetime_us, present), share_bytes, fitting, fitting,
+        log->name[0] ? " --log-name " : "", log->name, fitting);
+}
+
 /* Every member stores the same work, but a follower may lag, and a witness stores nothing. Returns
  * the status of the leader, or else of the replica that has applied the most, or NULL. */
 static const struct zmqnet_raft_status *find_latest(const struct zn_survey_log *r, bool *is_leader)
@@ -146,8 +181,10 @@ void zn_backlog_examine(struct zn_findings *f, const struct zn_survey_log *r)
 {
     bool is_leader;
     const struct zmqnet_raft_status *latest = find_latest(r, &is_leader);
-    if (latest)
+    if (latest) {
         examine_failures(f, latest);
+        examine_keys(f, latest);
+    }
     /* Only the leader runs work, so it does not matter what a follower's release can read. */
     if (is_leader && zn_survey_may_execute(latest)) {
         examine_pause(f, r->status->name, latest);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The part of the diagnosis that examines the timers and tasks of a service. */
+/* The part of the diagnosis that examines the timers, tasks and idempotency keys of a service. */
 #ifndef ZN_LOG_ADMIN_BACKLOG_H
 #define ZN_LOG_ADMIN_BACKLOG_H
 

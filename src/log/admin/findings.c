@@ -236,7 +236,7 @@ bool zn_findings_allow_deploy(const zmqnet_health *health)
         bool may_be_cured =
             code == ZMQNET_PROBLEM_MIGRATION_FAILED || code == ZMQNET_PROBLEM_RELEASE_REFUSED ||
             code == ZMQNET_PROBLEM_WORK_FAILING || code == ZMQNET_PROBLEM_TASK_OVERDUE ||
-            code == ZMQNET_PROBLEM_WORK_PAUSED;
+            code == ZMQNET_PROBLEM_WORK_PAUSED || code == ZMQNET_PROBLEM_KEYS_FULL;
         if (!may_be_cured && row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
             return false;
     }

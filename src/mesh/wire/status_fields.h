@@ -242,7 +242,13 @@
     X(NUMBER, 83, migration_rows, "migration_rows", "log_migration_rows",                          \
       "The records that the running migration has handled in its present phase.")                  \
     X(NUMBER, 84, migration_retry_us, "migration_retry_us", "log_migration_retry_seconds",         \
-      "The time until a failed migration is tried again.")
+      "The time until a failed migration is tried again.")                                         \
+    X(NUMBER, 85, keys_bytes, "keys_bytes", "log_keys_bytes",                                      \
+      "The size of a service's idempotency keys. They may take half of the size limit.")           \
+    X(NUMBER, 86, key_lifetime_us, "key_lifetime_us", "log_key_lifetime_seconds",                  \
+      "The lifetime of a new idempotency key.")                                                    \
+    /* 0 while the idempotency keys have enough room. Otherwise a lifetime that would fit. */      \
+    X(NUMBER, 87, fitting_key_lifetime_us, "fitting_key_lifetime_us", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -108,7 +108,8 @@ bool zn_census_finds_data(const struct zn_store *store)
         ZN_RECORD_OUTCOME_BYTES, ZN_RECORD_CURSOR,  ZN_RECORD_OUTCOME_BY_TIME,
         ZN_RECORD_INDEX,         ZN_RECORD_OUTCOME, ZN_RECORD_MANIFEST,
         ZN_RECORD_LEDGER,        ZN_RECORD_QUEUE,   ZN_RECORD_REVISION,
-        ZN_RECORD_SCHEMA,        ZN_RECORD_ITEM,
+        ZN_RECORD_SCHEMA,        ZN_RECORD_ITEM,    ZN_RECORD_HOLD,
+        ZN_RECORD_LIFETIMES,
     };
     uint64_t n = zn_store_count(store, &(struct zmqnet_key_range){0});
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)

@@ -16,6 +16,9 @@
 #define RESULT_GONE_TEXT                                                                           \
     "the call with this key was already applied, but its result is unavailable, because the "      \
     "command has changed since then"
+#define KEYS_FULL_TEXT                                                                             \
+    "the call was not run, because the service has no room for another idempotency key. "          \
+    "Try again later. If this lasts, the health report names a lifetime of keys that would fit"
 #define SCHEMA_QUERY "{\"schema\""
 #define CHAIN_TEXT "it has set its next timer, and has then refused: "
 
@@ -175,6 +178,9 @@ int zmqnet_task_enqueue(zmqnet_txn *txn, const char *task, const void *body, siz
     if (!core)
         return write_error(txn);
     make_id(core, id);
+    zn_task_id_mark(
+        id, &core->release.limits,
+        zn_release_find_runnable(&core->release, ZN_WORK_TASK, zn_slice_of(task ? task : "")));
     struct zn_item item = {
         .id = zn_slice_of(id),
         .kind = ZN_WORK_TASK,
@@ -221,20 +227,32 @@ int zmqnet_txn_enter(zmqnet_txn *txn, const char *name)
     return zmqnet_txn_enter_versioned(txn, name, 0, 0);
 }
 
-bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
-                       bool is_final)
+static struct zn_key_user key_user(const struct zn_core *core)
+{
+    return (struct zn_key_user){{core->task, core->call.task_bytes},
+                                core->call.authority == ZMQNET_AUTHORITY_TASK};
+}
+
+bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice task,
+                       struct zn_slice spelling, bool is_final)
 {
     struct zn_core *core = writing_core(txn);
-    if (!core || !check_key(txn, key, "an idempotency key"))
+    if (!core || !check_key(txn, key, "an idempotency key") ||
+        (task.n > 0 && !check_key(txn, task, "the id of a task")))
         return true;
     struct zn_core_call *call = &core->call;
     if (call->authority == ZMQNET_AUTHORITY_TIMER)
         return false; /* a timer commits only once anyway */
     if (spelling.n > 0 || call->fingerprints.n == 0)
         zn_fingerprints_add(&call->fingerprints, spelling);
-    bool is_known =
-        zn_keys_find(&call->work.store, key, &call->first) &&
-        !zn_keys_has_expired(&core->release.limits, call->first.time_us, call->work.now_us);
+    call->key_bytes = key.n;
+    call->task_bytes = task.n;
+    memcpy(core->key, key.at, key.n);
+    if (task.n > 0)
+        memcpy(core->task, task.at, task.n);
+    const struct zn_key_table keys = zn_work_keys(&call->work);
+    const struct zn_key_user user = key_user(core);
+    bool is_known = zn_keys_look_up(&keys, key, &call->first);
     /* The arguments may have changed too, so the fingerprints say nothing about an older call. */
     if (is_known && call->first.code == 0 && call->first.version != 0 && call->function &&
         call->first.version < call->function->since) {
@@ -249,17 +267,15 @@ bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spe
         call->first.reply = zn_slice_of(KEY_REUSED_TEXT);
         call->key_state = ZN_KEY_REPEAT;
     } else if (is_final) {
-        memcpy(core->key, key.at, key.n);
-        call->key_bytes = key.n;
-        call->key_state = ZN_KEY_NEW;
+        call->key_state = zn_keys_make_room(&keys, &user) ? ZN_KEY_NEW : ZN_KEY_NO_ROOM;
     }
-    return call->key_state == ZN_KEY_REPEAT;
+    return call->key_state == ZN_KEY_REPEAT || call->key_state == ZN_KEY_NO_ROOM;
 }
 
 bool zmqnet_txn_is_repeat(zmqnet_txn *txn, const struct zmqnet_request *request, const void *key,
                           size_t key_bytes)
 {
-    return zn_core_is_repeat(txn, (struct zn_slice){key, key_bytes},
+    return zn_core_is_repeat(txn, (struct zn_slice){key, key_bytes}, (struct zn_slice){},
                              (struct zn_slice){request->body, request->body_bytes}, true);
 }
 
@@ -359,8 +375,32 @@ static void store_outcome(struct zn_core *core, struct result *result)
         .fingerprints = call->fingerprints,
         .reply = result->reply,
     };
-    if (txn->error == 0)
-        zn_keys_add(&call->work.store, &core->release.limits, &outcome, call->work.now_us);
+    if (txn->error != 0)
+        return;
+    const struct zn_key_table keys = zn_work_keys(&call->work);
+    const struct zn_key_user user = key_user(core);
+    call->work.first_due_us =
+        zn_earlier(call->work.first_due_us, zn_keys_add(&keys, &outcome, &user));
+}
+
+/* For a call that has not run because of its key. Only the core's own writes commit, whatever the
+ * code is. So a task holds a key even if its result is gone, and refused calls make room. */
+static struct result answer_for_key(struct zn_core *core)
+{
+    struct zn_core_call *call = &core->call;
+    const struct zn_key_table keys = zn_work_keys(&call->work);
+    const struct zn_key_user user = key_user(core);
+    struct result result = {ZMQNET_CODE_KEYS_FULL, zn_slice_of(KEYS_FULL_TEXT)};
+    if (call->key_state == ZN_KEY_REPEAT)
+        result = (struct result){call->first.code, call->first.reply};
+    roll_back(core, &result);
+    zmqnet_txn_commit_on_refusal(keys.store->txn);
+    ZN_SOMETIMES(call->key_state == ZN_KEY_NO_ROOM, "a call is refused because the keys are full");
+    if (call->key_state == ZN_KEY_REPEAT)
+        zn_keys_repeat(&keys, (struct zn_slice){core->key, call->key_bytes}, &user);
+    else
+        zn_keys_make_room(&keys, &user);
+    return result;
 }
 
 /* Only zmqnet_txn_enter() can tell an internal command from the others. So a call commits only if
@@ -393,9 +433,8 @@ static struct result run_command(struct zn_core *core, const struct zmqnet_reque
     size_t reply_bytes = 0;
     int code = core->execute(request, txn, &reply, &reply_bytes, core->release.arg);
     struct result result = {code > ZMQNET_CODE_MAX ? 1 : code, {reply, reply ? reply_bytes : 0}};
-    if (call->key_state == ZN_KEY_REPEAT) {
-        result = (struct result){call->first.code, call->first.reply};
-        roll_back(core, &result);
+    if (call->key_state == ZN_KEY_REPEAT || call->key_state == ZN_KEY_NO_ROOM) {
+        result = answer_for_key(core);
     } else {
         if (result.reply.n > 0 && zn_core_is_local(core, __builtin_frame_address(0), reply))
             result = (struct result){.code = zn_txn_fail_for_local_reply(txn)};

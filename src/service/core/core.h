@@ -22,7 +22,8 @@
  *   steps.c      the appends of a scheduler: their encoding, and what they do
  *   work.c       the rules: retries, lost attempts, schedules, and a clock that has gone back
  *   cron.c       the times of a cron expression, which the packages ask for
- *   keys.c       idempotency keys
+ *   keys.c       idempotency keys: their outcomes, lifetimes and share of the store
+ *   holds.c      which tasks keep an idempotency key from expiring
  *   release.c    the functions that the program has declared
  *   item.c       the records and the queues of timers and tasks
  *   store.c      the core's keys in the record store
@@ -48,13 +49,14 @@ struct zn_core_call {
     bool continues_chain;
 
     enum {
-        ZN_KEY_NONE,   /* the call has no idempotency key, or has only looked it up */
-        ZN_KEY_NEW,    /* the call's outcome must be stored */
-        ZN_KEY_REPEAT, /* the caller gets `first` instead of the program's result */
+        ZN_KEY_NONE,    /* the call has no idempotency key, or has only looked it up */
+        ZN_KEY_NEW,     /* the call's outcome must be stored */
+        ZN_KEY_REPEAT,  /* the caller gets `first` instead of the program's result */
+        ZN_KEY_NO_ROOM, /* the call is refused */
     } key_state;
     struct zn_key_outcome first;
     struct zn_fingerprints fingerprints;
-    size_t key_bytes;
+    size_t key_bytes, task_bytes;
 };
 
 /* Only one callback at a time may use a core. Its `release` is constant, apart from the counters,
@@ -95,7 +97,8 @@ struct zn_core {
 
     uint64_t ids_n;
     struct zn_core_call call;
-    char key[ZN_WORK_KEY_MAX]; /* the idempotency key of `call` */
+    char key[ZN_WORK_KEY_MAX];  /* the idempotency key of `call` */
+    char task[ZN_WORK_KEY_MAX]; /* the id of the task that `call` names */
     struct zn_writer scratch, reply;
 };
 
@@ -136,14 +139,15 @@ bool zn_core_check_work(zmqnet_txn *txn, enum zn_work_kind kind, const char *fun
 /* ---- for the packages, during `execute` or `query`; zmqnet_service.h has the rest ---- */
 
 /* Looks up the call's idempotency key. `spelling` identifies the call, and may be empty in a second
- * lookup. Returns true if the callback must now return, because the core has the answer.
+ * lookup. `task` is the id of the task that makes the call, in any service, or empty. Returns true
+ * if the callback must now return, because the core has the answer.
  *
  * Unless `is_final` is set, the function only finds a repeat. So a package can answer a repeat
  * before it decodes the arguments, which this release may no longer accept. With `is_final`, the
- * function also refuses a key that belongs to another call, and makes the core store the outcome of
- * this call. */
-bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice spelling,
-                       bool is_final);
+ * function also refuses a key that belongs to another call or has no room, and makes the core store
+ * the outcome of this call. */
+bool zn_core_is_repeat(zmqnet_txn *txn, struct zn_slice key, struct zn_slice task,
+                       struct zn_slice spelling, bool is_final);
 
 /* In a migration, a record that has been replaced or deleted stays in memory until the callback
  * returns, because the callback may still point into it. This function frees those records. A

@@ -37,6 +37,19 @@
 /* The texts of errors may grow the store this far beyond its size limit. */
 #define ZN_CORE_RESERVE_BYTES (256u << 10)
 
+/* ---- idempotency keys ---- */
+
+constexpr uint64_t ZN_KEY_LIFETIME_US = 24 * ZN_HOUR;
+constexpr uint64_t ZN_KEY_LIFETIME_MIN_US = ZN_SECOND;
+constexpr uint64_t ZN_KEY_LIFETIME_MAX_US = 3660 * 24 * ZN_HOUR;
+/* The service's own tasks may exceed the share of the keys by this part of it. */
+constexpr uint64_t ZN_KEY_RESERVE_DIVISOR = 8;
+/* The expired keys that a call examines when it adds a key, and when it finds the share full. */
+constexpr uint32_t ZN_KEY_CHORES = 8;
+constexpr uint32_t ZN_KEY_ROOM_BATCH = 256;
+/* The running tasks that hold a key if it is unknown which of them has used the key. */
+constexpr uint32_t ZN_KEY_CANDIDATES_MAX = 32;
+
 /* ---- rollouts ---- */
 
 #define ZN_DATA_VERSION_MAX 1000000000
@@ -68,9 +81,9 @@ struct zn_core_limits {
     uint32_t scan_max;        /* the items that one transaction examines */
     uint64_t backoff_max_us;  /* the longest pause after a failure */
     uint64_t postponement_us; /* the pause of an item that needs another release */
-    uint64_t key_age_us;      /* for how long an idempotency key is kept */
-    uint32_t keys_max;
-    uint64_t keys_bytes_max; /* of the outcomes of all idempotency keys */
+    uint64_t key_lifetime_us; /* of an idempotency key, as the release declares it */
+    uint64_t key_sweep_us;    /* for how long an expired key may wait for a dispatch */
+    uint64_t keys_bytes_max;  /* lowers the share of the keys */
     /* The first pause after a failed migration. It doubles up to backoff_max_us. */
     uint64_t migration_backoff_us;
     uint64_t migration_stall_us; /* for how long an attempt may touch no record */
@@ -82,9 +95,9 @@ struct zn_core_limits {
         .scan_max = 4096,                                                                          \
         .backoff_max_us = ZN_HOUR,                                                                 \
         .postponement_us = 10 * ZN_SECOND,                                                         \
-        .key_age_us = 24 * ZN_HOUR,                                                                \
-        .keys_max = 100000,                                                                        \
-        .keys_bytes_max = 64u << 20,                                                               \
+        .key_lifetime_us = ZN_KEY_LIFETIME_US,                                                     \
+        .key_sweep_us = 10 * ZN_SECOND,                                                            \
+        .keys_bytes_max = UINT64_MAX,                                                              \
         .migration_backoff_us = ZN_MINUTE,                                                         \
         .migration_stall_us = 2 * ZN_MINUTE,                                                       \
     })

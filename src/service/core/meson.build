@@ -5,6 +5,7 @@ sources = {
   'core.c': ['marked'],
   'cron.c': [],
   'deploy.c': ['marked'],
+  'holds.c': [],
   'item.c': [],
   'keys.c': ['marked'],
   'manifest.c': [],

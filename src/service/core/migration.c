@@ -325,8 +325,9 @@ static bool run_attempt(struct run *run, uint64_t old_bytes)
         return false;
 
     run->migration->draft.bytes_max = UINT64_MAX; /* the rest are the core's own records */
+    const struct zn_key_table keys = zn_work_keys(run->deploy.work);
     if (has_changed_function(&run->core->release, old_version))
-        zn_keys_stamp(run->store, old_version);
+        zn_keys_stamp(&keys, old_version);
     if (run->options->validate)
         zn_core_manifest_set_schema(manifest, run->store, zn_writer_slice(&run->schema));
     zn_deploy_finish_migration(&run->deploy, zn_slice_of(run->migration->member));

@@ -140,6 +140,11 @@ static int check_options(const struct zn_release *release, const struct zn_relea
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "the name of a release must have at most %d bytes of UTF-8",
                             ZN_RELEASE_ID_MAX);
+    if (options->key_lifetime_ms != 0 &&
+        (options->key_lifetime_ms < ZN_KEY_LIFETIME_MIN_US / ZN_MS ||
+         options->key_lifetime_ms > ZN_KEY_LIFETIME_MAX_US / ZN_MS))
+        return zn_error_set(diag, ZMQNET_EINVAL,
+                            "the lifetime of idempotency keys must be from 1 s to 10 years");
     if (options->indexes_n > ZN_RELEASE_INDEXES_MAX)
         return zn_error_set(diag, ZMQNET_EINVAL, "a service can have at most %d indexes",
                             ZN_RELEASE_INDEXES_MAX);
@@ -167,6 +172,8 @@ int zn_release_describe(struct zn_release *release, const struct zn_release_opti
     int rc = check_options(release, options, diag);
     if (rc != 0)
         return rc;
+    if (options->key_lifetime_ms != 0)
+        release->limits.key_lifetime_us = options->key_lifetime_ms * ZN_MS;
     struct zn_writer *copies = &release->copies;
     zn_writer_add_sized(copies, options->id);
     zn_writer_add_sized(copies, options->info);

@@ -53,7 +53,8 @@ struct zn_release_options {
      * needs to compute the entries, because the schema is stored only after the index is built. */
     const struct zn_slice *indexes;
     uint32_t indexes_n;
-    bool skips_backup; /* before a migration */
+    bool skips_backup;        /* before a migration */
+    uint64_t key_lifetime_ms; /* of an idempotency key, or 0 for the default */
 
     /* Runs the migration to `version`. Required if there are migrations. */
     int (*migrate)(zmqnet_txn *txn, uint32_t version, struct zn_slice *out, void *arg);

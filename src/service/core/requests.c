@@ -346,6 +346,26 @@ static json_t *list_keys(struct request *r)
     return page("keys", keys, (struct zn_slice){cursor.at, cursor.n});
 }
 
+/* The cursor is the key of the last record. */
+static json_t *list_holds(struct request *r)
+{
+    struct zn_store_key cursor;
+    cursor_member(r, &cursor);
+    struct zmqnet_record record = {.key = cursor.at, .key_bytes = cursor.n};
+    json_t *holds = json_array();
+    for (uint32_t n = 0; n < r->work->release->limits.batch_max; n++) {
+        struct zn_key_hold hold;
+        if (!zn_hold_next(r->store, (struct zn_slice){}, &record, &hold))
+            return page("holds", holds, (struct zn_slice){});
+        json_t *json = json_object();
+        set_bytes(&json, "key", hold.key);
+        set_bytes(&json, "task", hold.task);
+        set(&json, "until_us", number(hold.until_us));
+        append(&holds, json);
+    }
+    return page("holds", holds, (struct zn_slice){record.key, record.key_bytes});
+}
+
 static const struct zn_deploy *read_manifest(const struct request *r)
 {
     zn_core_manifest_read(r->deploy->manifest, r->store);
@@ -521,6 +541,32 @@ static json_t *resume(struct request *r)
     return json_pack("{sb}", "was_paused", was_paused);
 }
 
+static json_t *shorten_keys(struct request *r)
+{
+    const struct zn_key_table keys = zn_work_keys(r->work);
+    struct zn_key_lifetimes lifetimes = zn_keys_lifetimes(&keys);
+    const uint64_t longest_us = zn_later(lifetimes.declared_us, lifetimes.earlier_us);
+    const json_t *given = member(r, "lifetime_us", JSON_INTEGER, "an integer");
+    const uint64_t lifetime_us = (uint64_t)json_integer_value(given);
+    if (r->code != 0 ||
+        (given && (lifetime_us < ZN_KEY_LIFETIME_MIN_US || lifetime_us > longest_us)))
+        return refuse(r, MALFORMED,
+                      "the lifetime must be from 1 s to the declared %" PRIu64 " s. For a longer "
+                      "lifetime, declare it in the service",
+                      (uint64_t)(longest_us / ZN_SECOND));
+    r->store->txn->ignores_limit = true;
+    zn_keys_shorten(&keys, lifetime_us);
+    lifetimes.shortened_us = lifetime_us;
+    const uint64_t new_us = zn_keys_lifetime_us(&lifetimes, UINT64_MAX);
+    zn_work_note(r->work, ZMQNET_LEVEL_WARN, "keys.lifetime",
+                 "an operator has %s the lifetime of idempotency keys to %" PRIu64 " s",
+                 given ? "shortened" : "restored",
+                 (uint64_t)((given ? lifetime_us : new_us) / ZN_SECOND));
+    json_t *reply = json_object();
+    set(&reply, "lifetime_us", number(new_us));
+    return reply;
+}
+
 /* ---- the requests of the packages ---- */
 
 static json_t *count(struct request *r)
@@ -533,14 +579,15 @@ static json_t *count(struct request *r)
     set(&reply, "items", number(zn_store_count_kind(r->store, ZN_RECORD_ITEM)));
     set(&reply, "periodic", number(zn_store_count(r->store, &periodic)));
     set(&reply, "keys", number(zn_store_count_kind(r->store, ZN_RECORD_OUTCOME)));
+    set(&reply, "holds", number(zn_store_count_kind(r->store, ZN_RECORD_HOLD)));
     return reply;
 }
 
 static json_t *clear(struct request *r)
 {
-    static const enum zn_record_kind kinds[] = {ZN_RECORD_QUEUE, ZN_RECORD_ITEM,
-                                                ZN_RECORD_OUTCOME_BY_TIME, ZN_RECORD_OUTCOME,
-                                                ZN_RECORD_OUTCOME_BYTES};
+    static const enum zn_record_kind kinds[] = {ZN_RECORD_QUEUE,   ZN_RECORD_ITEM,
+                                                ZN_RECORD_HOLD,    ZN_RECORD_OUTCOME_BY_TIME,
+                                                ZN_RECORD_OUTCOME, ZN_RECORD_OUTCOME_BYTES};
     uint32_t deleted_n = 0;
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
         struct zn_store_key prefix;
@@ -636,7 +683,21 @@ static json_t *put_key(struct request *r)
         return refuse(r, MALFORMED, "the key, the hashes or the reply is not valid");
     if (r->code != 0 || zn_keys_find(r->store, outcome.key, &old))
         return refuse(r, CONFLICT, "the key exists");
-    zn_keys_add(r->store, &r->work->release->limits, &outcome, 0);
+    const struct zn_key_table keys = zn_work_keys(r->work);
+    zn_keys_import(&keys, &outcome);
+    return json_null();
+}
+
+static json_t *put_hold(struct request *r)
+{
+    const struct zn_key_hold hold = {text_member(r, "key"), text_member(r, "task"),
+                                     number_member(r, "until_us", ZN_WORK_TIME_MAX_US)};
+    struct zn_key_outcome outcome;
+    if (r->code != 0 || hold.task.n == 0 || hold.task.n > ZN_ITEM_ID_MAX ||
+        !zn_keys_find(r->store, hold.key, &outcome))
+        return refuse(r, MALFORMED, "the task is not valid, or no earlier line has the key");
+    const struct zn_key_table keys = zn_work_keys(r->work);
+    zn_keys_import_hold(&keys, &hold);
     return json_null();
 }
 
@@ -654,6 +715,8 @@ static const struct handler {
     {"discard", discard, true, false},
     {"reset_clock", reset_clock, true, false},
     {"resume", resume, true, false},
+    {"shorten_keys", shorten_keys, true, false},
+    {"list_holds", list_holds, false, false},
     {"count", count, false, true},
     {"clear", clear, true, true},
     {"hold", hold, true, true},
@@ -662,6 +725,7 @@ static const struct handler {
     {"manifest", describe_manifest, false, false},
     {"put_item", put_item, true, true},
     {"put_key", put_key, true, true},
+    {"put_hold", put_hold, true, true},
 };
 
 static json_t *run(struct request *r, bool is_of_package)

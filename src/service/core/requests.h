@@ -6,7 +6,8 @@
  * The packages make further requests from inside a transaction, for indexes and imports. These are
  * rare, so they share this encoding, and need no functions of their own in each binding:
  *
- *   count      returns the numbers of `items`, of `periodic` commands among them, and of `keys`
+ *   count      returns the numbers of `items`, of `periodic` commands among them, of `keys`, and
+ *              of `holds`
  *   clear      deletes one batch of items and keys, and returns whether none remain
  *   hold       holds all work if `held` is true, and otherwise releases it
  *   set_schema stores `schema`, a string, for data of this `version` (zn_deploy_replace_schema())
@@ -15,6 +16,7 @@
  *              `error` and `suspended`. The code 409 means that the id exists
  *   put_key    stores the outcome with this `key`, `time_us`, `code`, `hashes`, `reply` and the
  *              optional `version`. The code 409 means that the key exists
+ *   put_hold   stores the hold with this `key`, `task` and `until_us`. The key must exist
  *
  * They also use the operators' request `manifest`, which returns the `version` of the data, the
  * `indexes` (each with `id`, `state`, `declaration` and `error`), and the `members` (by name, each

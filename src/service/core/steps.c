@@ -5,7 +5,6 @@
 
 #include "base/le64.h"
 #include "base/simulation.h"
-#include "service/core/keys.h"
 
 /* A periodic command of a release that nobody runs any more is deleted after this time. */
 #define ORPHAN_US (24 * ZN_HOUR)
@@ -289,8 +288,8 @@ static bool dispatch(struct zn_work *work, uint64_t flags, struct zn_slice in,
     if (flags & ZN_STEP_EXCUSES)
         zn_work_excuse(work);
     bool has_items_to_sweep = zn_work_sweep(work);
-    bool has_keys_to_sweep =
-        zn_keys_sweep(&work->store, work->now_us, work->release->limits.batch_max);
+    const struct zn_key_table keys = zn_work_keys(work);
+    const uint64_t keys_due_us = zn_keys_tend(&keys);
     zn_work_declare(work, flags & ZN_STEP_CHECKS_SCHEDULES);
     const bool is_paused = zn_work_is_paused(work);
     if (is_paused && flags & ZN_STEP_CHECKS_SCHEDULES)
@@ -300,8 +299,7 @@ static bool dispatch(struct zn_work *work, uint64_t flags, struct zn_slice in,
     if (!is_paused &&
         !claim_due(work, flags, zn_slice_after(in, 8 * (size_t)held_n), reply, &next_us))
         return false;
-    if (has_items_to_sweep || has_keys_to_sweep)
-        next_us = work->now_us;
+    next_us = has_items_to_sweep ? work->now_us : zn_earlier(next_us, keys_due_us);
     if (!reply->has_failed)
         zn_le64_put(reply->bytes.data, next_us);
     work->first_due_us = UINT64_MAX; /* the reply says when to ask again */

@@ -15,11 +15,13 @@
 
 /* The first byte of each key, after the prefix. */
 enum zn_record_kind {
-    ZN_RECORD_OUTCOME_BYTES = 'b',   /* the size of all outcomes */
+    ZN_RECORD_OUTCOME_BYTES = 'b',   /* the size of the idempotency keys */
     ZN_RECORD_CURSOR = 'c',          /* of the index that is being built */
     ZN_RECORD_OUTCOME_BY_TIME = 'e', /* an index of the outcomes */
+    ZN_RECORD_HOLD = 'h',            /* holds.h */
     ZN_RECORD_INDEX = 'i',           /* the entries of the release's indexes */
     ZN_RECORD_OUTCOME = 'k',         /* by idempotency key */
+    ZN_RECORD_LIFETIMES = 'l',       /* struct zn_key_lifetimes */
     ZN_RECORD_MANIFEST = 'm',        /* manifest.h */
     ZN_RECORD_LEDGER = 'n',          /* struct zn_ledger */
     ZN_RECORD_QUEUE = 'q',           /* an index of the items */

@@ -25,7 +25,7 @@
 #ifndef ZN_SERVICE_CORE_WORK_H
 #define ZN_SERVICE_CORE_WORK_H
 
-#include "service/core/release.h"
+#include "service/core/keys.h"
 
 /* What the core remembers besides the items. It is one record. */
 struct zn_ledger {
@@ -63,6 +63,11 @@ struct zn_work {
  * transaction back at any other time. */
 void zn_work_begin(struct zn_work *work);
 void zn_work_end(struct zn_work *work);
+
+static inline struct zn_key_table zn_work_keys(const struct zn_work *work)
+{
+    return (struct zn_key_table){&work->store, &work->release->limits, work->now_us};
+}
 
 void zn_work_note(const struct zn_work *work, enum zmqnet_level level, const char *id,
                   const char *format, ...) __attribute__((format(printf, 4, 5)));

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* What the verbs work, retry, discard, resume and reset-clock share. Each function exits if it
- * fails. */
+/* What the verbs that operate on a service share. Each function exits if it fails. */
 #ifndef ZN_TOOLS_CLI_OPERATE_H
 #define ZN_TOOLS_CLI_OPERATE_H
 

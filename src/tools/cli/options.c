@@ -30,7 +30,7 @@
 #define BACKING_UP (ON(backup) | ON(export) | ON(sql)) /* these verbs take a backup */
 #define REPAIRING (ON(retry) | ON(discard))
 /* These verbs need the service core. */
-#define OPERATING (ON(work) | REPAIRING | ON(resume) | ON(reset_clock))
+#define OPERATING (ON(work) | REPAIRING | ON(resume) | ON(reset_clock) | ON(shorten_keys))
 #define AT(field) offsetof(struct zn_options, field)
 #define DAY_US (24ull * 3600 * ZN_SECOND)
 #define YEAR_US (365 * DAY_US)
@@ -51,10 +51,13 @@
 
 const struct zn_verb_row zn_verbs[ZN_VERBS_N] = {
 /* An identifier cannot contain a hyphen. */
+#define SPELT(name, verb, text, otherwise) (ZN_VERB_##name == ZN_VERB_##verb ? text : otherwise)
 #define ZN_VERB_ROW(name, args, min, max, help)                                                    \
-    {ZN_VERB_##name == ZN_VERB_reset_clock ? "reset-clock" : #name, args, min, max, help},
+    {SPELT(name, reset_clock, "reset-clock", SPELT(name, shorten_keys, "shorten-keys", #name)),    \
+     args, min, max, help},
     ZN_VERBS(ZN_VERB_ROW)
 #undef ZN_VERB_ROW
+#undef SPELT
 };
 
 /* clang-format off */

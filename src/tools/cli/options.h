@@ -35,6 +35,7 @@
     X(discard, "[ID...]", 0, INT_MAX, "delete timers and tasks without running them")              \
     X(resume, "", 0, 0, "let a copy of a service run its timers and tasks")                        \
     X(reset_clock, "", 0, 0, "set the time of a service back, after a clock was ahead")            \
+    X(shorten_keys, "DURATION|off", 1, 1, "shorten the lifetime of a service's idempotency keys")  \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, offline")          \
     X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \
     X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \

@@ -233,6 +233,20 @@ static void write_outcomes(struct output *out)
     zn_text_free(&line);
 }
 
+static void write_holds(struct output *out)
+{
+    struct zn_key_hold hold;
+    zn_layout_seek(out->x, ZN_LAYOUT_HOLDS);
+    while (flush(out, CHUNK_BYTES) && zn_layout_next_hold(out->x, &hold)) {
+        put_string(&out->text,
+                   "{\"type\":\"key_hold\",\"key\":", (struct zn_span){hold.key.at, hold.key.n});
+        put_string(&out->text, ",\"task\":", (struct zn_span){hold.task.at, hold.task.n});
+        if (hold.until_us != 0)
+            put_time(&out->text, ",\"until\":", (int64_t)hold.until_us);
+        zn_text_add(&out->text, "}\n");
+    }
+}
+
 void zn_export_jsonl(struct zn_export *x, zn_export_write_fn *write)
 {
     struct output out = {.x = x, .write = write};
@@ -245,7 +259,7 @@ void zn_export_jsonl(struct zn_export *x, zn_export_write_fn *write)
                        x->name);
         return;
     }
-    zn_export_begin_pass(x, "exported", ZN_LAYOUT_DATA);
+    zn_export_begin_pass(x, "exported", ZN_LAYOUT_DATA ZN_LAYOUT_HOLDS);
     put(&out.text, "{\"type\":\"schema\",\"format\":", layout.format);
     put(&out.text, ",\"version\":", layout.version);
     put(&out.text, ",\"fields\":", layout.fields);
@@ -255,6 +269,7 @@ void zn_export_jsonl(struct zn_export *x, zn_export_write_fn *write)
     write_fields_and_rows(&out, &layout);
     write_work(&out);
     write_outcomes(&out);
+    write_holds(&out);
     zn_text_add(&out.text, "{\"type\":\"end\"}\n");
     flush(&out, 0);
     zn_text_free(&out.text);

@@ -243,3 +243,15 @@ bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome
         outcome->hashes[i] = (struct zn_span){outcome->digits[i], ZN_FINGERPRINT_DIGITS};
     return true;
 }
+
+bool zn_layout_next_hold(struct zn_export *x, struct zn_key_hold *hold)
+{
+    struct zmqnet_record record;
+    if (!zn_export_next(x, &record))
+        return false;
+    const struct zn_span name = zn_span_after(key_of(&record), 1);
+    if (!zn_hold_parse(hold, slice_of(name), slice_of(value_of(&record))) ||
+        !zn_utf8_valid(hold->key.at, hold->key.n) || !zn_utf8_valid(hold->task.at, hold->task.n))
+        return refuse(x, key_of(&record));
+    return true;
+}

@@ -37,9 +37,10 @@ bool zn_layout_open(struct zn_export *x, struct zn_layout *layout);
 #define ZN_LAYOUT_ROWS "t"
 #define ZN_LAYOUT_WORK "w"
 #define ZN_LAYOUT_OUTCOMES "k"
+#define ZN_LAYOUT_HOLDS "h"
 #define ZN_LAYOUT_DATA ZN_LAYOUT_FIELDS ZN_LAYOUT_ROWS ZN_LAYOUT_WORK ZN_LAYOUT_OUTCOMES
 
-/* Selects the records of one of these four kinds, for the matching function below. Those functions
+/* Selects the records of one of these kinds, for the matching function below. Those functions
  * return false at the end or after a failure. Their spans are valid until the next call. */
 static inline void zn_layout_seek(struct zn_export *x, const char *kind)
 {
@@ -77,6 +78,9 @@ struct zn_call_outcome {
     struct zn_span reply;                       /* any bytes */
     char digits[ZN_FINGERPRINTS_MAX][ZN_FINGERPRINT_DIGITS];
 };
+
+/* A task's hold on an idempotency key. */
+[[nodiscard]] bool zn_layout_next_hold(struct zn_export *x, struct zn_key_hold *hold);
 
 bool zn_layout_next_outcome(struct zn_export *x, struct zn_call_outcome *outcome);
 

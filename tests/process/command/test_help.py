@@ -25,6 +25,7 @@ VERBS = [
     "discard",
     "resume",
     "reset-clock",
+    "shorten-keys",
     "completion",
     "version",
     "help",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The subcommands work, retry, discard, resume and reset-clock, with a service in C."""
+"""The subcommands that operate on a service, such as work and retry, with a service in C."""
 
 import os
 import re
@@ -13,6 +13,7 @@ from support.wait import wait_until
 pytestmark = pytest.mark.limit(120)
 
 VERBS = ["work"], ["retry", "--all"], ["discard", "--all"], ["resume"], ["reset-clock"]
+VERBS += (["shorten-keys", "off"],)
 
 
 @pytest.mark.quick
@@ -183,6 +184,17 @@ def test_resume_starts_the_work_of_a_copy():
         assert log.tool("resume", "--json").json == {"v": 1, "ok": True, "was_paused": True}
         log.wait_items("any", 0)
         assert log.attempts() == [1]
+
+
+def test_shorten_keys_sets_a_lifetime_and_restores_it():
+    with Errands() as log:
+        log.run()
+        assert log.tool("shorten-keys", "2h", "--json").json["lifetime_us"] == 7200 * 10**6
+        assert "shorten-keys off" in log.tool("shorten-keys", "1h").out
+        assert log.tool("shorten-keys", "off", "--json").json["lifetime_us"] == 86400 * 10**6
+    for wrong in "0", "10", "1ms", "soon":
+        done = zmqnet("shorten-keys", wrong)
+        assert done.code == 2 and "is not a lifetime" in done.err, done
 
 
 def test_a_key_needs_the_right_to_operate():

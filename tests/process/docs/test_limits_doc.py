@@ -314,10 +314,8 @@ def test_the_page_states_the_totals_for_many_shards():
 
 def test_the_page_states_the_limits_of_timers_and_idempotency_keys():
     limits = dict(re.findall(r"\.(\w+) = ([^,]+),", LIMITS))
-    assert (limits["backoff_max_us"], limits["key_age_us"]) == ("ZN_HOUR", "24 * ZN_HOUR")
+    assert limits["backoff_max_us"] == "ZN_HOUR" and "ZN_KEY_LIFETIME_US = 24 * ZN_HOUR;" in LIMITS
     assert "is at most an hour. An idempotency key is kept for 24 hours" in PROSE
-    mib = number("size", {"size": limits["keys_bytes_max"]}) >> 20
-    assert f"Beyond {limits['keys_max']} keys, or {mib} MiB" in PROSE
     assert defined()["ZN_WORK_TIME_MAX_US"] == "((UINT64_C(1) << 53) - 1)"
     assert f"due before the year {time.gmtime(2**53 // 10**6).tm_year}" in PROSE
 

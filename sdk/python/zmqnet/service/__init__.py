@@ -54,7 +54,7 @@ from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
 from .methods import IfAbsent, Migration, PermanentFailure, Retry, command, context, migration
-from .methods import Removed, periodic, query, task
+from .methods import Removed, key_lifetime, periodic, query, task
 from .migrations import StoredData, StoredFields, StoredTable, StoredWork
 from .opening import AsyncServices, Services, open, open_all
 from .operators import AsyncOperator, BackupFile, Operator
@@ -104,6 +104,7 @@ __all__ = [
     "enqueue",
     "export",
     "index",
+    "key_lifetime",
     "migration",
     "open",
     "open_all",

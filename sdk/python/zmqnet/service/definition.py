@@ -230,6 +230,7 @@ class Definition:
         self.declarations = [(*declaration_of(s, members[s.name]), s.since) for s in self.functions]
         self.migrations = self._find_migrations(getattr(cls, name, None) for name in members)
         self.version = max(self.migrations, default=1)
+        self.key_lifetime_ms: int = getattr(cls, "__zmqnet_key_lifetime_ms__", 0)
         for signature in self.functions:
             signature.set_version(self.version)
 
@@ -242,7 +243,8 @@ class Definition:
         source: Code = getattr(cls, "__zmqnet_code__")
         indexes = [index.declaration for index in self.indexes.values()]
         migrations = [(m.version, m.code_hash) for m in self.migrations.values()]
-        parts = source.hash, text, indexes, migrations, self.declarations, sorted(self.removed)
+        declared = self.declarations, sorted(self.removed), self.key_lifetime_ms
+        parts = source.hash, text, indexes, migrations, declared
         self.code = source._replace(hash=hashlib.sha256(repr(parts).encode()).hexdigest())
 
     def note_origins(self, stored: Fields) -> None:

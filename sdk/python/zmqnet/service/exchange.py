@@ -48,6 +48,7 @@ MEMBERS: dict[str, tuple[dict[str, type], dict[str, type]]] = {
         {"key": str, "time": str, "code": int, "hashes": list, "reply": str},
         {"version": int},
     ),
+    "key_hold": ({"key": str, "task": str}, {"until": str}),
     "end": ({}, {}),
 }
 CLASS_NAMES = {
@@ -78,7 +79,7 @@ MISTAKES = {
 
 def count_lines(store: Store) -> int:
     counts = request(store, {"admin": "count"})
-    return int(2 + count_data(store) + counts["items"] + counts["keys"])
+    return int(2 + count_data(store) + counts["items"] + counts["keys"] + counts["holds"])
 
 
 def count_data(store: Store) -> int:
@@ -109,6 +110,10 @@ def lines_of(store: Store) -> typing.Iterator[bytes]:
             yield to_json(
                 {"type": "idempotency_key", "key": outcome["key"], "time": time, **outcome}
             )
+    for page in pages(lambda body: request(store, body), {"admin": "list_holds"}):
+        for hold in page["holds"]:
+            until = {"until": time_text(until_us)} if (until_us := hold.pop("until_us")) else {}
+            yield to_json({"type": "key_hold", **hold, **until})
     yield b'{"type":"end"}'
 
 
@@ -336,6 +341,8 @@ class Loader:
             self._load_work(line)
         elif kind == "idempotency_key":
             self._load_outcome(line)
+        elif kind == "key_hold":
+            self._load_hold(line)
         else:
             place = "first" if kind == "schema" else "last"
             raise Mismatch(f"must be the {place} line", f"the line of the type {kind}")
@@ -453,6 +460,11 @@ class Loader:
         }
         outcome.update(key=parse_key(line), time_us=max(parse_time(line, "time"), 0))
         self._put("put_key", outcome, f"the idempotency key {show(outcome['key'])}")
+
+    def _load_hold(self, line: Json) -> None:
+        until_us = max(parse_time(line, "until"), 1) if "until" in line else 0
+        hold = {"key": parse_key(line), "task": line["task"], "until_us": until_us}
+        self._put("put_hold", hold, f"the hold on the key {show(hold['key'])}")
 
 
 def is_part_of(json: Json, whole: Json) -> bool:

@@ -35,7 +35,7 @@ ABORTED = (lib.ENOSPACE, lib.EABORTED)  # the statuses of a command that the lib
 
 SCHEMA_QUERY = b'{"schema":null}'
 QUERY_MEMBERS = frozenset({"call", "args", "optional", "version", "since"})
-COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
+COMMAND_MEMBERS = QUERY_MEMBERS | {"key", "task"}
 FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
 ADMIN_QUERY_SECONDS = 10.0
 TIMER_SECONDS = 5.0  # half of the default timeout of the calls that wait meanwhile
@@ -246,11 +246,13 @@ class Executor:
         key, name = message["key"], message["call"]
         if type(key) is not str or not 1 <= len(key) <= KEY_MAX:
             raise Refused(MALFORMED, f"a key must be a string of 1 to {KEY_MAX} characters")
+        if type(task := message.get("task", "")) is not str or len(task) > KEY_MAX:
+            raise Refused(MALFORMED, f"`task` must be a string of at most {KEY_MAX} characters")
         if name in self.definition.commands and (refused := self._enter(message, store)):
             return refused
         # The core answers a repeat, even if this release would no longer accept the call.
         sent = message.get("args", {})
-        if store.is_repeat(key, spelling_of(name, sent), False):
+        if store.is_repeat(key, task, spelling_of(name, sent), False):
             return 0, b""
 
         catalog = self._current_catalog(store)
@@ -258,7 +260,7 @@ class Executor:
         call = Call(self._classes, store, catalog, stamp)
         args = decode_args(signature, message)
         normal = signature.normal_form(args, sent)
-        if store.is_repeat(key, b"" if normal is None else spelling_of(name, normal), True):
+        if store.is_repeat(key, task, b"" if normal is None else spelling_of(name, normal), True):
             return 0, b""
         return 0, run(signature, call, args)
 

@@ -24,9 +24,9 @@ from ..watch import Watch
 from . import process
 from .cluster import ServiceCluster
 from .definition import Definition, Signature
-from .executor import ABORTED, FAILED, NOT_YET
+from .executor import ABORTED, FAILED, MALFORMED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
-from .methods import Method, QueryMethod, check_key
+from .methods import Method, QueryMethod, check_key, running_task
 from .operators import AsyncOperator, Operator
 from .replica import Hosted, Leadership
 from .retries import PAUSE_SECONDS, is_transient, pause
@@ -52,8 +52,15 @@ def signature_of(definition: Definition, method: typing.Any) -> Signature:
     raise TypeError(text)
 
 
+def task_member() -> bytes:
+    """Names the running task, if any, so that the service keeps the call's key for that task."""
+    id = running_task.get()
+    return b',"task":%b' % to_json(id) if id else b""
+
+
 def body_of(signature: Signature, given: dict[str, object], key: str | None) -> bytes:
-    tail = b',"key":%b}' % to_json(key) if key and signature.is_command else b"}"
+    has_key = key and signature.is_command
+    tail = b',"key":%b%b}' % (to_json(key), task_member()) if has_key else b"}"
     return signature.head + signature.encode_args(given) + tail
 
 
@@ -129,6 +136,8 @@ class Call:
         if isinstance(error, Refused):
             if error.code == FAILED:
                 raise Failed(error.text, 0, error.receipt) from None
+            if error.code == MALFORMED and self._omit_task():
+                return 0
             if error.code != NOT_YET:
                 raise error
             self.unknown = None
@@ -150,13 +159,21 @@ class Call:
             raise error
         return PAUSE_SECONDS
 
+    def _omit_task(self) -> bool:
+        """A leader of 0.5.0 refuses the member `task`. Returns whether the call had that member."""
+        member = task_member()
+        if not member or not self.body.endswith(member + b"}"):
+            return False
+        self.body, self.unknown = self.body.removesuffix(member + b"}") + b"}", None
+        return True
+
     def _mark_optional(self) -> bool:
         """An older release can run the call if its new fields only have their defaults. Returns
         whether the call now says so."""
         given, self.given = self.given, None
         names = self.signature.without_defaults(given)[1] if given else []
         if names:
-            self.body = b'%b,"optional":%b}' % (self.body[:-1], to_json(names))
+            self.body = b'{"optional":%b,%b' % (to_json(names), self.body[1:])
         return bool(names)
 
 
@@ -191,8 +208,9 @@ class Handle[S]:
         commands with that key get the stored result or refusal, or Refused with code 422 if their
         arguments differ. A failure is not stored, so a retry after Failed runs the command again.
 
-        A key is kept for 24 hours. It is dropped earlier if 100,000 newer keys or 64 MiB of newer
-        results are stored."""
+        A key is kept for 24 hours, unless the service declares another key_lifetime(). A key that a
+        task has used also lasts as long as that task, or for its whole period of retries if the
+        task belongs to another service."""
         key = self._key if key is None else check_key(key)
         if timeout is not None:
             to_ms(timeout)
@@ -289,7 +307,8 @@ class Service[S](Handle[S]):
                    is unavailable.
         422        The idempotency key was already used for a different call.
         501        When the timeout expired, the leader's release still lacked the command, or gave
-                   it another meaning."""
+                   it another meaning.
+        503        There is no room for a new idempotency key. The call may be repeated later."""
         call, client = self._call(method, args, kwargs), self._hosted.client
         while call.must_wait():
             pause(OPENING_POLL_SECONDS)

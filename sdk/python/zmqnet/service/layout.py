@@ -16,7 +16,7 @@ TABLE = b"t"
 INDEX = b"i"
 PART = b"p"  # of a long line, during an import
 # The service core (src/service/core/store.h) writes the schema and the revision. It also owns the
-# keys that begin with b, c, e, k, m, n, q and w.
+# keys that begin with b, c, e, h, k, l, m, n, q and w.
 
 # The first byte of an ascending part that is a time. src/records/key_part.h describes the parts.
 INSTANT, LOCAL_TIME = bytes([lib.KEY_INSTANT]), bytes([lib.KEY_LOCAL_TIME])

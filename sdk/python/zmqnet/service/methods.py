@@ -35,6 +35,7 @@ CONCURRENCY_MAX = 1000
 ATTEMPTS_MAX = lib.WORK_ATTEMPTS_MAX
 RATE_MIN, RATE_MAX = 1 / (24 * 3600), 1e6  # per second
 KEY_MAX = 255  # characters
+KEY_LIFETIME_MAX = datetime.timedelta(days=3660)
 TIMESTAMP_MIN = 1.5e9  # as a delay, this would be 47 years
 
 Duration = typing.Union[datetime.timedelta, float]  # a number is in seconds
@@ -56,6 +57,33 @@ def check_key(key: str) -> str:
     if not is_unicode(key):
         raise ValueError(f"`key` {HALF_PAIR}: {key!r:.60}")
     return key
+
+
+def key_lifetime[C: type](lifetime: Duration) -> typing.Callable[[C], C]:
+    """Declares for how long a service keeps each idempotency key. The default is 24 hours.
+
+        @zmqnet.key_lifetime(timedelta(days=7))
+        @dataclass
+        class Shop: ...
+
+    lifetime  A timedelta or a number of seconds, from 1 s to 10 years. Keys that were stored with a
+              longer lifetime keep it. Operator.shorten_keys() also shortens those."""
+    lifetime_ms = math.ceil(key_lifetime_us(lifetime) / 1000)
+
+    def declare(cls: C) -> C:
+        if not isinstance(cls, type):
+            raise TypeError(f"key_lifetime() applies to the class of a service, not to {cls!r:.60}")
+        setattr(cls, "__zmqnet_key_lifetime_ms__", lifetime_ms)
+        return cls
+
+    return declare
+
+
+def key_lifetime_us(lifetime: Duration) -> int:
+    lifetime_us = duration_us(lifetime, "the lifetime of keys")
+    if not 1 <= lifetime_us / 1e6 <= KEY_LIFETIME_MAX.total_seconds():
+        raise ValueError(f"the lifetime of keys must be from 1 s to 10 years, not {lifetime}")
+    return lifetime_us
 
 
 def check_since(since: int | None) -> int:
@@ -255,6 +283,10 @@ def times_us(when: datetime.datetime | Duration, what: str) -> tuple[int, int]:
     return 0, max((when - EPOCH) // datetime.timedelta(microseconds=1), 1)
 
 
+# The id of the task whose attempt is running in this context.
+running_task: contextvars.ContextVar[str] = contextvars.ContextVar("task", default="")
+
+
 class Task:
     """One attempt of a task. It is the first argument of the task's function."""
 
@@ -267,7 +299,8 @@ class Task:
         self._caller = caller
 
     def using(self, *, key: str) -> Task:
-        """Returns the same attempt, whose commands carry an idempotency key, such as `id`."""
+        """Returns the same attempt, whose commands carry an idempotency key, such as `id`. The key
+        does not expire while the task exists."""
         return Task(self.id, self.attempt, self._caller.using(key=key))
 
     def call[**P, R](
@@ -276,14 +309,16 @@ class Task:
         """Calls a command or a query of the task's own service, as Service.call() does. The command
         may be internal. Another attempt makes the call again, so the command must tolerate a
         repeat, or the call must have a key. See using()."""
-        return typing.cast(R, self._caller.call(method, *args, **kwargs))
+        with running_task.set(self.id):  # the attempt may have started threads of its own
+            return typing.cast(R, self._caller.call(method, *args, **kwargs))
 
     async def call_async[**P, R](
         self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
         """The asyncio version of call(), for an async task."""
         if service := getattr(self._caller, "aio", None):
-            return typing.cast(R, await service.call(method, *args, **kwargs))
+            with running_task.set(self.id):
+                return typing.cast(R, await service.call(method, *args, **kwargs))
         return self.call(method, *args, **kwargs)  # in a Sandbox
 
 

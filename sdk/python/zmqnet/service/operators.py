@@ -21,6 +21,7 @@ from ..node import Client
 from ..results import Error, Path, Result, Unknown, check
 from .executor import NOT_YET
 from .layout import MICROSECOND, time_of
+from .methods import Duration, key_lifetime_us
 from .replica import Hosted
 from .retries import PAUSE_SECONDS, is_transient, pause
 from .store import pages
@@ -88,8 +89,8 @@ def list_backups(directory: Path, log: str, is_before_upgrade: bool) -> list[Bac
 
 
 class Operator:
-    """What an operator can do with the timers, the tasks, the clock and the backups of a service.
-    Get it from `service.operator`. Over the network, the key needs the right `operate`.
+    """What an operator can do with the timers, the tasks, the keys, the clock and the backups of a
+    service. Get it from `service.operator`. Over the network, it needs the right `operate`.
 
     The methods block, and raise the errors of Service.call(). The leader logs each change.
 
@@ -140,6 +141,15 @@ class Operator:
         have fired and idempotency keys that have expired are not restored."""
         reply = self._command({"admin": "reset_clock"})
         return MICROSECOND * int(reply["from_us"] - reply["to_us"])
+
+    def shorten_keys(self, lifetime: Duration | None) -> datetime.timedelta:
+        """Limit the lifetime of all idempotency keys, including the stored ones, and return the
+        lifetime that a new key now gets. A call that is repeated after that time runs again. The
+        keys of tasks are not affected. The limit stays until a call with None removes it. Raises
+        Refused if `lifetime` is above the declared lifetime."""
+        lifetime_us = None if lifetime is None else key_lifetime_us(lifetime)
+        reply = self._command({"admin": "shorten_keys", "lifetime_us": lifetime_us})
+        return MICROSECOND * int(reply["lifetime_us"])
 
     def backups(self) -> list[BackupFile]:
         """Return the service's backups on this machine, with the latest data first. These are the
@@ -201,6 +211,10 @@ class AsyncOperator:
     async def reset_clock(self) -> datetime.timedelta:
         """See Operator.reset_clock()."""
         return await asyncio.to_thread(self._operator.reset_clock)
+
+    async def shorten_keys(self, lifetime: Duration | None) -> datetime.timedelta:
+        """See Operator.shorten_keys()."""
+        return await asyncio.to_thread(self._operator.shorten_keys, lifetime)
 
     async def backups(self) -> list[BackupFile]:
         """See Operator.backups()."""

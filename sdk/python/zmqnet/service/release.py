@@ -173,6 +173,7 @@ class Release:
             to_json(info),
             list(dict.fromkeys(index.declaration for index in definition.indexes.values())),
             not backs_up,
+            definition.key_lifetime_ms,
         )
 
     def run(self, callback: str, store: Store, args: tuple[object, ...]) -> tuple[int, bytes]:

@@ -18,7 +18,7 @@ from .._threads import Mailbox, Thread, locked, sleep
 from .deadline import Interruptible, Pool
 from .definition import Definition, TaskSignature
 from .executor import decode_stored_args
-from .methods import PermanentFailure, Retry, Task
+from .methods import PermanentFailure, Retry, Task, running_task
 from .transaction import NotYet
 from .values import text_of
 
@@ -47,7 +47,9 @@ class Abandoned(Exception):
 
 
 def invoke(definition: Definition, order: Order, caller: object) -> object:
-    """Calls the function of a task. Raises NotYet if the task has arguments of another release."""
+    """Calls the function of a task. Raises NotYet if the task has arguments of another release.
+    The attempt must have a context of its own, in which its coroutine runs too."""
+    running_task.set(order.id)
     signature = order.signature_in(definition)
     args = decode_stored_args(signature, from_json(order.body))
     return signature.function(Task(order.id, order.attempt, caller), **args)

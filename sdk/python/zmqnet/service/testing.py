@@ -3,6 +3,7 @@
 
 import asyncio
 import concurrent.futures
+import contextvars
 import copy
 import datetime
 import inspect
@@ -180,10 +181,11 @@ class Sandbox[S]:
         caller._key, caller._authority = None, lib.AUTHORITY_TASK
         error: BaseException | None = Abandoned()  # if the test is interrupted
         try:
-            result = invoke(definition, order, caller)
+            context = contextvars.copy_context()
+            result = context.run(invoke, definition, order, caller)
             if inspect.iscoroutine(result):  # in a thread, because the test may be async too
                 with concurrent.futures.ThreadPoolExecutor(1) as pool:
-                    pool.submit(asyncio.run, result).result()
+                    pool.submit(lambda: context.run(asyncio.run, result)).result()
             error = None
         except (Exception, SystemExit) as raised:
             error = raised

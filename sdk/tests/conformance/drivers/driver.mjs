@@ -83,7 +83,8 @@ function makeWork({ commands = {}, periodic = {}, tasks = {}, choice }) {
     const run = (state, program) =>
         void interpreter(state, new Map(), program)(JSON.parse(program));
     const work = { commands: {}, periodic: {}, tasks: {}, args: {} };
-    for (const [name, { internal }] of Object.entries(commands)) {
+    for (const [name, { internal, since }] of Object.entries(commands)) {
+        if (since) (work.since ??= {})[name] = since;
         work.commands[name] = function ({ program }) {
             run(this, program);
         };
@@ -126,6 +127,7 @@ function makeService({ name = "Suite", tables, fields = {}, indexes = {}, versio
         storedAs: more.stored_as,
         ...(more.removed && { removed: more.removed }),
         ...work,
+        ...(more.key_lifetime && { keyLifetime: 1000 * more.key_lifetime }),
         commands: { command: interpret, relay, ...work.commands },
         queries: { query: interpret },
     });
@@ -208,6 +210,9 @@ function interpreter(state, variables, program = undefined, task = undefined) {
         enqueue: zmqnet.enqueue,
         attempt_number: () => task.attempt,
         call: (name, args) => task.service[name](args),
+        call_once: (key, name, args) =>
+            task.service.using({ key: key.replace("{id}", task.id) })[name](args),
+        call_as_program: (key, name, args) => handle.using({ key })[name](args),
         retry: (after, text) => raise(new zmqnet.Retry(whenOf(after), text)),
         fail_for_good: (text) => raise(new zmqnet.PermanentFailure(text)),
         until: (path) => until(path, task.signal),
@@ -338,6 +343,11 @@ const requests = {
     call: ({ name, args }) => handle[name](args),
     async operator({ name, options }) {
         if (name === "reset_clock") return (await handle.operator.resetClock()) / 1000;
+        if (name === "shorten_keys")
+            return (
+                (await handle.operator.shortenKeys(options.lifetime && 1000 * options.lifetime)) /
+                1000
+            );
         return withSnakeCase(await handle.operator[name](options));
     },
     async cluster({ name, args, options }) {

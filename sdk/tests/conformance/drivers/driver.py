@@ -190,7 +190,9 @@ def make_service(described):
             lambda data: migrate(data, described.get("moves", ()))
         )
     members["__annotations__"] = annotations
-    return dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
+    cls = dataclasses.dataclass(type(described.get("name", "Suite"), (), members))
+    lifetime = described.get("key_lifetime")
+    return zmqnet.key_lifetime(lifetime)(cls) if lifetime else cls
 
 
 # ---- instructions ----
@@ -308,6 +310,12 @@ class Interpreter:
             "enqueue": lambda name, args: zmqnet.enqueue(members[name], **args),
             "attempt_number": lambda: task.attempt,
             "call": lambda name, args: task.call(members[name], **args),
+            "call_once": lambda key, name, args: task.using(key=key.format(id=task.id)).call(
+                members[name], **args
+            ),
+            "call_as_program": lambda key, name, args: Driver.handle.using(key=key).call(
+                getattr(Driver.service, name), **args
+            ),
             "retry": lambda after, text: throw(zmqnet.Retry(after, text)),
             "fail_for_good": lambda text: throw(zmqnet.PermanentFailure(text)),
             "until": until,
@@ -370,11 +378,11 @@ class Driver:
         cls = make_service(service)
         deploy = self.handle.upgrade if self.handle and not time else zmqnet.testing.Sandbox
         options = {"time": datetime.datetime.fromisoformat(time)} if time else {}
-        self.handle, self.service = deploy(cls, **options), cls
+        Driver.handle, Driver.service = deploy(cls, **options), cls
 
     def open(self, service, options):
-        self.service = make_service(service)
-        self.handle = zmqnet.open(self.service, **options)
+        Driver.service = make_service(service)
+        Driver.handle = zmqnet.open(self.service, **options)
 
     def close(self):
         self.handle.close()

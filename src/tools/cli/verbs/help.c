@@ -90,6 +90,10 @@ static const char *const notes[ZN_VERBS_N] = {
         "\nThe log's time never goes back by itself. Correct the clocks of the machines first.\n"
         "This command then sets the log's time to the clocks of the majority. Timers that\n"
         "have fired and idempotency keys that have expired are not restored.\n",
+    [ZN_VERB_shorten_keys] =
+        "\nAll keys, including the stored ones, then expire after DURATION, such as 2h. A call\n"
+        "that is repeated later runs again. The keys of tasks are not affected. The setting\n"
+        "stays until `off` restores the lifetime that the service declares.\n",
     [ZN_VERB_cluster] =
         "\nEach operation acts on the running machine in --data:\n"
         "\n"

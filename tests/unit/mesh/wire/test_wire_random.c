@@ -374,6 +374,9 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->migration = s->migration;
     to->migration_rows = s->migration_rows;
     to->migration_retry_us = s->migration_retry_us;
+    to->keys_bytes = s->keys_bytes;
+    to->key_lifetime_us = s->key_lifetime_us;
+    to->fitting_key_lifetime_us = s->fitting_key_lifetime_us;
     to->n_functions = s->functions_n;
     to->functions = theirs.functions_at[to - theirs.logs];
     for (size_t i = 0; i < s->functions_n; i++)
@@ -789,6 +792,9 @@ static struct zmqnet_raft_status some_log(void)
         .migration = (uint32_t)number(),
         .migration_rows = number(),
         .migration_retry_us = number(),
+        .keys_bytes = number(),
+        .key_lifetime_us = number(),
+        .fitting_key_lifetime_us = number(),
         .functions_n = some_length(FUNCTIONS_MAX),
         .functions = ours.functions,
         .snapshot_failures = (uint32_t)number(),
