@@ -445,7 +445,8 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(NO_RIGHT, 40, "the key that was used does not allow this")                                   \
     X(REMOVED, 41, "removed from the peers file")                                                  \
     X(LARGE_LOST, 42, "large packets are lost in transit, so smaller packets are used")            \
-    X(STRANGER, 43, "requires keys, or security set to none, for a client at this address")
+    X(STRANGER, 43, "requires keys, or security set to none, for a client at this address")        \
+    X(CRASHED, 44, "two processes have crashed while they had the call, so it is not tried again")
 
 enum zmqnet_cause {
 #define ZMQNET_CAUSE_ENUM(name, value, text) ZMQNET_CAUSE_##name = value,
@@ -709,7 +710,7 @@ struct zmqnet_options {
  * File descriptors. Connections from clients may use half of the soft limit RLIMIT_NOFILE. The
  * library never changes that limit, but the program may raise it before this call.
  *
- * Signals. The library installs no signal handlers. Its writes raise neither SIGPIPE nor SIGXFSZ,
+ * Signals. A node installs no signal handlers. Its writes raise neither SIGPIPE nor SIGXFSZ,
  * unless RLIMIT_FSIZE is lowered during a write. The threads that run callbacks, and therefore
  * their children, inherit the signal mask of the thread that starts the node. If you use sigwait()
  * or signalfd(), block the signals before you start the node. The library's threads never block
@@ -1323,6 +1324,9 @@ struct zmqnet_raft_status {
     uint64_t key_lifetime_us; /* the lifetime of a new key */
     /* 0 while the keys have enough room. Otherwise a lifetime with which they would fit. */
     uint64_t fitting_key_lifetime_us;
+    /* The kind and the name of the function that was running when the previous process of this
+     * replica ended, such as "command sell". It is "" if there was none, and after 24 hours. */
+    const char *crash_suspect;
 };
 
 /* Get the i-th member from the status of a log.

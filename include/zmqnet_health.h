@@ -100,6 +100,8 @@ enum zmqnet_verdict {
     X(CATCHING_UP, 39, "catching_up", DEGRADED)                                                    \
     X(CHANGING, 40, "changing", DEGRADED)                                                          \
     X(STARTING, 41, "starting", DEGRADED)                                                          \
+    /* Only a suspicion, because a kill or a power loss can hit any function. */                   \
+    X(CRASH_SUSPECTED, 58, "crash_suspected", HEALTHY)                                             \
     /* These may be intended. */                                                                   \
     X(NO_FAILOVER, 55, "no_failover", HEALTHY)                                                     \
     X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                       \

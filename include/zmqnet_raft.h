@@ -661,7 +661,9 @@ typedef struct zmqnet_result {
      * ECLOSED, ESECURITY and EPROTO also belong to this group. */
     int status;
     /* Why a client's call failed in the mesh, if known. ZMQNET_CAUSE_TOO_OLD means that the client
-     * session has expired, so no retry can determine the outcome. */
+     * session has expired, so no retry can determine the outcome. ZMQNET_CAUSE_CRASHED means that
+     * two processes have crashed while they had the call. The call may be what ended them, so for
+     * 60 s a retry with its token fails at once in the same way. */
     enum zmqnet_cause cause;
     struct zmqnet_id id; /* the append's id, as in its entry; 0 if none was assigned */
     uint64_t index;      /* the append's entry, if the log records its outcome; otherwise 0 */

@@ -158,7 +158,8 @@ struct zmqnet_service_options {
     const char *http_token; /* ZMQNET_HTTP_TOKEN */
     /* If not NULL, the service uses the service core. Its log must have `execute`, and must not be
      * sharded. While the replica runs tasks, SIGTERM reaches the program a few milliseconds late,
-     * because the replica first stores that the tasks did not cause the end of the process. */
+     * because the replica first stores that the tasks did not cause the end of the process. The
+     * core also handles SIGBUS for a file that it maps, and passes any other SIGBUS on. */
     const struct zmqnet_core_options *core;
     /* As in struct zmqnet_cluster_options. They require a service without a peers file. */
     const char *join;             /* ZMQNET_JOIN */

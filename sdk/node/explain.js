@@ -151,6 +151,10 @@ function outcomeText({ kind, status, receipt }, facts, why) {
 }
 
 function unknownAdvice(receipt, noun) {
+    if (receipt?.cause === "CRASHED") {
+        const effect = noun === "query" ? "" : "It may have taken effect. ";
+        return `${effect}It may be what ended them, so do not repeat it in a loop. ${SEE_STATUS}`;
+    }
     if (noun === "request") return `It may still have been carried out. ${SEE_STATUS}`;
     if (!["message", "entry", "command"].includes(noun)) return SEE_STATUS;
     const text = "It may have taken effect, or may still do so";

@@ -566,6 +566,9 @@ export interface LogStatus {
     keyLifetimeUs: number;
     /** 0 while the idempotency keys have enough room. Otherwise a lifetime that would fit. */
     fittingKeyLifetimeUs: number;
+    /** The kind and the name of the function that was running when the previous process ended,
+     * such as "command sell". It is "" if there was none, and after 24 hours. */
+    crashSuspect: string;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;
@@ -840,7 +843,7 @@ declare class MeshNode<
      * ends when the node is closed.
      *
      * Until its first answer, a watch fails in the same way as read(). Afterwards, it resumes after
-     * an outage of any length.
+     * an outage of any length, unless two processes in a row have crashed while they had the query.
      * @throws {Refused | ReplyLost | MeshError} for errors that no retry would fix: the node's key
      * is refused, the log no longer exists, or this replica is impaired
      */

@@ -15,9 +15,11 @@ const RETRY_MS = 500;
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT", "ECLUSTER"];
 export const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
 const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT", "STRANGER"];
+/* Waiting does not cure a wrong key, and a call that was in two crashes may cause further ones. */
+const FINAL_CAUSES = [...WRONG_KEYS, "CRASHED"];
 
 export const isOutage = ({ kind, receipt }) =>
-    OUTAGES.includes(kind) && !WRONG_KEYS.includes(receipt?.cause);
+    OUTAGES.includes(kind) && !FINAL_CAUSES.includes(receipt?.cause);
 
 /* Not just a generator, whose return() would wait behind a next() until the answer changes. */
 export class Watch {

@@ -19,4 +19,7 @@
 /* The most addresses of one host name. Further addresses are ignored. */
 #define ZN_ADDRESSES_MAX 8
 
+/* The files that one process has mapped (mapping.h), one for each open service. */
+constexpr unsigned ZN_MAPPINGS_MAX = 1024;
+
 #endif

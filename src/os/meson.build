@@ -9,6 +9,7 @@ sources = {
   'fork.c': [],
   'fs.c': [],
   'local_socket.c': ['cold'],
+  'mapping.c': ['cold'],
   'memory.c': [],
   'poller.c': [],
   'process.c': ['cold'],

@@ -15,6 +15,7 @@
 #include "os/sigterm.h"
 #include "service/core/census.h"
 #include "service/rollout_driver.h"
+#include "service/suspect.h"
 
 #define CENSUS_US ZN_SECOND
 #define STOP_US (10 * ZN_SECOND) /* longer than any drain, for a loop that no longer runs */
@@ -38,6 +39,7 @@ struct zn_service_driver {
     struct zn_service_owner owner;
     zmqnet_raft *raft;                 /* NULL until it is attached */
     struct zn_rollout_driver *rollout; /* likewise */
+    struct zn_suspect suspect;         /* constant once it is attached */
 
     /* These belong to the log's callbacks. */
     struct zn_core core;
@@ -420,6 +422,7 @@ static void describe(struct zmqnet_raft_status *status, void *arg)
     struct zn_service_driver *driver = arg;
     const struct zn_release *release = &driver->core.release;
     status->uses_core = true;
+    status->crash_suspect = zn_suspect_text(&driver->suspect);
     zn_service_driver_report(driver, &driver->report);
     describe_rollout(status, &driver->report);
     zn_mutex_lock(&driver->lock);
@@ -517,6 +520,8 @@ int zn_service_driver_attach(struct zn_service_driver *driver, zmqnet_raft *raft
     int rc = zn_rollout_driver_open(&driver->rollout, &rollout, diag);
     if (rc != 0)
         return rc;
+    zn_suspect_open(&driver->suspect, raft->actor);
+    core->running = driver->suspect.running;
     driver->raft = raft;
     driver->owner = owner;
     driver->extension = (struct zn_extension){
@@ -619,6 +624,7 @@ void zn_service_driver_close(struct zn_service_driver **opened)
     zn_rollout_driver_close(&driver->rollout);
     zn_scheduler_close(&driver->scheduler);
     zn_core_close(&driver->core);
+    zn_suspect_close(&driver->suspect);
     zn_census_free(&driver->census);
     zn_census_free(&driver->shown);
     zn_bytes_free(&driver->step.bytes);

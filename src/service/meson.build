@@ -9,4 +9,5 @@ sources = {
   'pool.c': ['cold'],
   'rollout_driver.c': [],
   'settings.c': ['cold'],
+  'suspect.c': ['cold'],
 }

@@ -44,7 +44,8 @@ static bool is_transient(const zmqnet_result *result)
     switch (result->status) {
     case 0: return result->code == ZMQNET_CODE_NOT_YET;
     case ZMQNET_ENEVERSENT: return !zn_cause_is_security(result->cause);
-    case ZMQNET_EUNKNOWN: return result->cause != ZMQNET_CAUSE_TOO_OLD;
+    case ZMQNET_EUNKNOWN:
+        return result->cause != ZMQNET_CAUSE_TOO_OLD && result->cause != ZMQNET_CAUSE_CRASHED;
     case ZMQNET_ENOLEADER:
     case ZMQNET_EFULL: return true;
     default: return false;

@@ -90,7 +90,9 @@
     X(periodic_ms, 0, 0, 10000) /* the interval of the periodic command, at least 10; 0: none */   \
     /* If not 0: from this time until the faults have ended, no call wakes the scheduler. */       \
     X(quiet_from_ms, 0, 0, 1000000)                                                                \
-    X(deadly_timers, 0, 0, 100)  /* executions of timers that kill their process in that period */ \
+    X(deadly_timers, 0, 0, 100) /* executions of timers that kill their process in that period */  \
+    /* Commands and queries that kill each process that runs them. From 3 s on, one in 8 s. */     \
+    X(deadly_calls, 0, 0, 100)                                                                     \
     X(rollout_faults, 0, 0, 100) /* faults that are aimed at migrations and builds of indexes */   \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     /* The program's states grow with each append, until the states of all logs together have */   \

@@ -100,6 +100,13 @@ void sim_program_take_time(const struct sim_host_log *log)
 void sim_program_work_on(struct sim_body *body)
 {
     body->has_run = true;
+    if (body->is_deadly) {
+        if (++body->deaths_n > 2)
+            SIM_FAIL(AMPLIFICATION, sim_this_host(), "call %" PRIu64 " ends a third process",
+                     body->id);
+        sim_aim_kill(sim_this_host());
+        sim_sleep(1);
+    }
     if (body->cost_ms == 0 || !sim_world.has_costs)
         return;
     struct sim_incarnation *now = &sim_this_host()->now;

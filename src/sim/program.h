@@ -29,6 +29,8 @@ struct sim_body {
     bool was_changed;  /* a changed program has applied the body (struct sim_change) */
     bool is_long_poll; /* the body is a query that the program never answers */
     bool is_answered_later;
+    bool is_deadly; /* `execute` and `query` kill their process */
+    uint32_t deaths_n;
     /* The body is a blocking query whose answer is always empty. Each run of it takes the plan's
      * `rerun_ms`. */
     bool is_constant;
@@ -71,7 +73,7 @@ int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, 
 /* Checks that the bytes are those of a call, and returns its body. */
 struct sim_body *sim_program_receive(const struct sim_host *host, const void *data, size_t bytes);
 /* sim_program_take_time() sleeps for as long as the machine's faults delay a callback.
- * sim_program_work_on() sleeps for the body's `cost_ms`. */
+ * sim_program_work_on() sleeps for the body's `cost_ms`, or kills the process. */
 void sim_program_take_time(const struct sim_host_log *log);
 void sim_program_work_on(struct sim_body *body);
 /* Checks a version that the library has passed to the program. */

@@ -1043,7 +1043,8 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);
     plan->seed = seed;
-    /* The checks of reruns and of costs hold only without faults. */
+    /* The checks of reruns, of costs and of deadly calls hold only without faults. */
+    plan->deadly_calls = 0;
     plan->rerun_ms = 0;
     plan->checks_costs = 0;
     const struct sim_plan written = *plan;

@@ -24,6 +24,8 @@
 #define CALM_BURST_CALLS 24        /* enough for the applier to run a batch */
 #define RECENT_US (30 * ZN_SECOND) /* longer than a timeout, or than TCP holds a message up */
 #define WINDOW_US (10 * ZN_SECOND)
+#define DEADLY_FROM_US (3 * ZN_SECOND)
+#define DEADLY_EVERY_US (8 * ZN_SECOND)
 #define OWN_ENTRIES_MAX 16 /* in a window: the first one of a term, and configurations */
 
 enum kind { APPEND, READ, SUBMIT, QUERY, BROADCAST, REQUEST, KINDS };
@@ -45,7 +47,8 @@ struct call {
     unsigned retries;
     bool is_blocking; /* in its first try */
     bool open, acked;
-    bool was_ready; /* sim_availability_is_ready(), when the last try began */
+    bool is_bystander; /* its client makes it together with a deadly call */
+    bool was_ready;    /* sim_availability_is_ready(), when the last try began */
     uint64_t made_us;
     uint64_t begun_us, ended_us; /* of the last try */
 };
@@ -64,6 +67,8 @@ static struct abandoned {
 } abandoned[64];
 static size_t abandoned_n;
 static struct window windows[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+static uint32_t deadly_n;
+static enum { ORDINARY, BYSTANDERS, DEADLY } making; /* what make_call() makes */
 static uint64_t probe_since_us = SIM_NEVER;
 static bool proved[SIM_HOSTS_MAX][SIM_LOGS_MAX][KINDS];
 
@@ -154,6 +159,8 @@ static void call_end(struct call *call, int status, enum zmqnet_cause cause)
     if (sim_world.plan->staged_bytes != 0 && status == 0 && call->timeout_ms == BURST_TIMEOUT_MS &&
         call->made_us <= sim_world.faults_until_us)
         sim_world.disturbed_us = sim_max(sim_world.disturbed_us, sim_now_us());
+    if (call->is_bystander && status != 0)
+        SIM_FAIL(AVAILABILITY, host, "call %" PRIu64 " fails together with a deadly call", id);
     check_availability(call, status, cause);
     if (status == 0 && call->begun_us >= probe_since_us)
         proved[host->number][call->at->number][call->kind] = true;
@@ -512,12 +519,15 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
         .floor = sim_history_floor(at->number),
         .timeout_ms = timeout_ms,
         .is_blocking = blocking,
+        .is_bystander = making == BYSTANDERS,
         .made_us = sim_now_us(),
     };
     calls = call;
     calls_of_host[at->host->number] = call;
     call->body->append.floor = call->floor;
     call->body->has_any_ending = sim_is_transactional();
+    call->body->is_deadly = making == DEADLY;
+    making = ORDINARY;
 
     void *data = sim_body_encode(call->body);
     int rc;
@@ -537,12 +547,34 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
 
 /* ---- the thread ---- */
 
+static void make_bystanders(struct sim_host_log *at, enum kind kind)
+{
+    for (int i = 0; i < BATCH_CALLS && !at->host->is_replica; i++) {
+        making = BYSTANDERS;
+        make_call(at, kind, BURST_TIMEOUT_MS, false);
+    }
+}
+
+/* Two in three come from a client, and the others from the program of a replica. */
+static void make_deadly_call_if_due(struct sim_host *host)
+{
+    if (deadly_n == sim_world.plan->deadly_calls || host->is_replica != (deadly_n % 3 == 2) ||
+        sim_now_us() < DEADLY_FROM_US + deadly_n * DEADLY_EVERY_US)
+        return;
+    enum kind kind = deadly_n++ % 4 == 1 || !sim_is_transactional() ? QUERY : SUBMIT;
+    make_bystanders(&host->logs[0], kind);
+    making = DEADLY;
+    make_call(&host->logs[0], kind, BURST_TIMEOUT_MS, false);
+    make_bystanders(&host->logs[0], kind);
+}
+
 static void make_random_call(struct sim_host *host)
 {
     static const enum kind of_replica[] = {APPEND, APPEND, APPEND, APPEND,    APPEND, READ,
                                            READ,   SUBMIT, QUERY,  BROADCAST, REQUEST};
     static const enum kind of_client[] = {SUBMIT, SUBMIT, SUBMIT, QUERY, QUERY, BROADCAST, REQUEST};
     static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
+    make_deadly_call_if_due(host);
     enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
                                       : of_client[sim_random_below(SIM_COUNT(of_client))];
     if (sim_world.plan->checks_costs && !host->is_replica)

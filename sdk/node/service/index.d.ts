@@ -797,7 +797,8 @@ export type Calls<M extends Methods> = {
  * whenever the result changes. It may skip results, but never goes back to an older result.
  *
  * A watch resumes after outages and takeovers. It ends with `break`, its `return()`, or `close()`.
- * It throws `Refused` or {@link Failed} if the query refuses or fails.
+ * It throws `Refused` or {@link Failed} if the query refuses or fails, and `Unknown` if two
+ * processes in a row have crashed while they had the query.
  */
 export type Watches<Queries extends Methods> = {
     readonly [Name in keyof Queries]: (

@@ -16,6 +16,7 @@ static const struct {
                  {CONSTANT(AUTHORITY_TASK)},
                  {CONSTANT(AUTHORITY_TIMER)},
                  {CONSTANT(CANNOT_APPLY)},
+                 {CONSTANT(CAUSE_CRASHED)},
                  {CONSTANT(CAUSE_LEGACY)},
                  {CONSTANT(CAUSE_MESH)},
                  {CONSTANT(CAUSE_NO_RIGHT)},

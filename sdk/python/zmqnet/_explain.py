@@ -175,6 +175,9 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
 
 
 def unknown_advice(error: Error, noun: str) -> str:
+    if error.receipt and error.receipt.why == cause_text(lib.CAUSE_CRASHED):
+        effect = "" if noun == "query" else "It may have taken effect. "
+        return f"{effect}It may be what ended them, so do not repeat it in a loop. {SEE_STATUS}"
     if noun == "request":
         return f"It may still have been carried out. {SEE_STATUS}"
     if noun not in ("message", "entry", "command"):

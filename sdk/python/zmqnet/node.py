@@ -305,7 +305,8 @@ class Node:
 
         After the first answer, the watch retries through any outage. It raises only errors that a
         retry cannot fix: ReplyLost, or an Error because the key is refused, the log no longer
-        exists, or the watching replica is itself impaired."""
+        exists, or the watching replica is itself impaired. It raises Unknown if two processes in a
+        row have crashed while they had the query."""
         to_ms(timeout)  # a wrong one fails here, and not in the loop
         check_flags(refusals=refusals)
         new_query = functools.partial(self._query, to_bytes(query, "the query"), log, shard_key)

@@ -296,6 +296,9 @@ class LogStatus:
     """The lifetime of a new idempotency key."""
     fitting_key_lifetime_us: int
     """0 while the idempotency keys have enough room. Otherwise a lifetime that would fit."""
+    crash_suspect: str
+    """The kind and the name of the function that was running when the previous process ended,
+    such as "command sell". It is "" if there was none, and after 24 hours."""
     # END GENERATED
 
 

@@ -20,15 +20,13 @@ RETRY_SECONDS = 0.5
 
 OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL, lib.ECONFLICT, lib.ECLUSTER)
 IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
-WRONG_KEYS = {
-    cause_text(cause)
-    for cause in (*range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1), lib.CAUSE_STRANGER)
-}
+WRONG_KEYS = (*range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1), lib.CAUSE_STRANGER)
+# Waiting does not cure a wrong key, and a call that was in two crashes may cause further ones.
+FINAL_CAUSES = {cause_text(cause) for cause in (*WRONG_KEYS, lib.CAUSE_CRASHED)}
 
 
 def is_outage(error: Error) -> bool:
-    """A wrong key also keeps a call from being sent, but waiting does not cure it."""
-    return error.status in OUTAGES and not (error.receipt and error.receipt.why in WRONG_KEYS)
+    return error.status in OUTAGES and not (error.receipt and error.receipt.why in FINAL_CAUSES)
 
 
 class Watch:

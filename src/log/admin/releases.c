@@ -135,8 +135,25 @@ static void examine_release(struct zn_findings *f, const struct zn_survey_log *r
     }
 }
 
+static void examine_last_end(struct zn_findings *f, const char *name,
+                             const struct zmqnet_raft_status *own)
+{
+    if (own->crash_suspect[0] == '\0')
+        return;
+    ZN_FOUND(f, CRASH_SUSPECTED, name, false,
+             "The application at %s has ended unexpectedly, and has started again.", name);
+    ZN_ADVISE(f,
+              "The %s was running when the previous process at %s ended, so it may have crashed "
+              "that process. A kill or a power loss can also hit an innocent function. Look for "
+              "the cause in the output of that process. This notice ends after 24 hours, or with "
+              "the next restart.",
+              own->crash_suspect, name);
+}
+
 void zn_releases_examine(struct zn_findings *f, const struct zn_survey_log *r)
 {
-    ZN_SURVEY_EACH (r, name, own)
+    ZN_SURVEY_EACH (r, name, own) {
         examine_release(f, r, name, own);
+        examine_last_end(f, name, own);
+    }
 }

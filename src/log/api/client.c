@@ -22,6 +22,7 @@
 #include "log/actor/actor.h"
 #include "log/api/limits.h"
 #include "log/api/result.h"
+#include "log/calls/query.h"
 #include "log/calls/result.h"
 #include "mesh/api/call.h"
 #include "mesh/core/tries.h"
@@ -66,10 +67,24 @@ struct call {
     int leader;                    /* as in struct zn_log_hint */
     uint64_t deadline_us;
     uint64_t asked_us; /* as in struct zn_any_request, for the first message */
+    bool is_suspect;   /* as in struct zn_any_request */
     zmqnet_raft_done *done;
     void *arg;
     struct batch *batch; /* in place of these two; or NULL */
     uint8_t body[];      /* for a request that is sent later, or anew */
+};
+
+/* What the user has asked for. */
+struct submission {
+    zmqnet_node *client;
+    const char *log;
+    uint64_t log_key;
+    const void *body;
+    size_t body_bytes;
+    struct zmqnet_raft_call options;
+    uint64_t deadline_us;
+    struct caller caller;
+    bool is_suspect; /* as in struct zn_any_request */
 };
 
 static uint32_t attempts_within(uint32_t timeout_ms)
@@ -97,6 +112,7 @@ static int send_request(struct call *call, struct zn_log_request request, uint32
     bool is_replica = self[0] != '\0';
     request.timeout_ms = timeout_ms - timeout_ms / 8; /* it gives up first, and says why */
     request.leader_wait_ms = is_replica ? request.timeout_ms : 0;
+    request.counts_crashes = !is_replica && request.operation != ZN_LOG_COMMIT_INDEX;
 
     uint8_t small[SHORT_BYTES];
     size_t bytes_max = zn_log_request_bytes_max(&request);
@@ -112,8 +128,15 @@ static int send_request(struct call *call, struct zn_log_request request, uint32
         .progress_arg = call,
     };
     /* A batch counts in full also while it asks for its `since`. */
-    const struct zn_any_request how = {call->leader, call->request.batch_n, call->asked_us};
+    const struct zn_any_request how = {
+        .preferred = call->leader,
+        .batch_n = call->request.batch_n,
+        .asked_us = call->asked_us,
+        .repeat_key = request.operation == ZN_LOG_QUERY ? zn_query_key(&request) : request.id.seq,
+        .is_suspect = call->is_suspect,
+    };
     call->asked_us = 0;
+    call->is_suspect = false;
     size_t bytes = zn_log_request_encode(&request, message);
     int rc;
     if (is_replica)
@@ -166,15 +189,25 @@ static void on_batch_reply(zmqnet_node *client, struct zmqnet_id id,
     }
 }
 
-/* For an append whose result was in a reply that got lost. Returns whether it goes on. */
-static bool retry_alone(const struct call *call, struct caller caller,
+static int send_alone(enum zn_log_operation operation, const struct submission *sub);
+
+/* For an append whose result was in a reply that got lost, or whose batch was in a crash. Returns
+ * whether it goes on. */
+static bool retry_alone(const struct call *call, struct caller caller, bool is_suspect,
                         struct zmqnet_retry_token retry_token, const void *body, size_t body_bytes)
 {
-    const struct zmqnet_raft_call retry = {.timeout_ms = time_left_ms(call), .retry = retry_token};
-    const char *log = call->request.has_name ? call->request.name : NULL;
-    ZN_SOMETIMES(true, "an append of a batch has lost its result, and is retried alone");
-    return retry.timeout_ms > 0 && zmqnet_raft_submit_async(call->client, log, body, body_bytes,
-                                                            &retry, caller.done, caller.arg) == 0;
+    const struct submission sub = {
+        .client = call->client,
+        .log = call->request.has_name ? call->request.name : NULL,
+        .body = body,
+        .body_bytes = body_bytes,
+        .options = {.timeout_ms = time_left_ms(call), .retry = retry_token},
+        .deadline_us = call->deadline_us,
+        .caller = caller,
+        .is_suspect = is_suspect,
+    };
+    ZN_SOMETIMES(!is_suspect, "an append of a batch has lost its result, and is retried alone");
+    return sub.options.timeout_ms > 0 && send_alone(ZN_LOG_APPEND, &sub) == 0;
 }
 
 /* Each run of settled appends is one range. */
@@ -197,6 +230,7 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
     struct batch *batch = call->batch;
     struct zn_log_list bodies = call->request.batch;
     bool is_done = zn_log_is_done(whole->status);
+    bool is_suspect = whole->cause == ZMQNET_CAUSE_CRASHED; /* after the first crash */
     const void *body;
     size_t body_bytes;
     for (uint32_t i = 0; zn_log_take_body(&bodies, &body, &body_bytes); i++) {
@@ -204,14 +238,15 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
         if (retry_token.id.seq != 0)
             retry_token.id.seq += i;
         if (!batch->callers[i].done ||
-            (is_done && retry_alone(call, batch->callers[i], retry_token, body, body_bytes)))
+            ((is_done || is_suspect) &&
+             retry_alone(call, batch->callers[i], is_suspect, retry_token, body, body_bytes)))
             continue;
         const struct zn_tries tries = {.is_in_doubt = is_done || (batch->maybe_applied >> i & 1)};
         ZN_SOMETIMES(tries.is_in_doubt && whole->status == ZMQNET_EFULL,
                      "a batch is shed, but for an append in the log");
         zmqnet_result result =
             zn_result_failure(retry_token, zn_tries_failure(&tries, whole->status));
-        result.cause = whole->cause;
+        result.cause = is_suspect ? ZMQNET_CAUSE_RESTARTED : whole->cause;
         end_append(batch, i, &result);
     }
     if (whole->id.seq != 0)
@@ -360,18 +395,6 @@ static int send_first_request(struct call *call, uint32_t timeout_ms)
     return send_request(call, request, timeout_ms, on_commit_index);
 }
 
-/* What the user has asked for. */
-struct submission {
-    zmqnet_node *client;
-    const char *log;
-    uint64_t log_key;
-    const void *body;
-    size_t body_bytes;
-    struct zmqnet_raft_call options;
-    uint64_t deadline_us;
-    struct caller caller;
-};
-
 static int send_alone(enum zn_log_operation operation, const struct submission *sub)
 {
     struct zn_log_request request = {
@@ -381,6 +404,7 @@ static int send_alone(enum zn_log_operation operation, const struct submission *
     if (!call)
         return ZMQNET_ENOMEM;
     call->deadline_us = sub->deadline_us;
+    call->is_suspect = sub->is_suspect;
     call->done = sub->caller.done;
     call->arg = sub->caller.arg;
     int rc = send_first_request(call, sub->options.timeout_ms);
@@ -525,6 +549,7 @@ static int send_long_poll(const struct submission *sub)
         .response_max = (uint32_t)zn_node_message_max(sub->client),
     };
     zn_log_request_set_name(&spec.request, sub->log);
+    spec.repeat_key = zn_query_key(&spec.request);
     int rc = zn_node_long_poll(sub->client, &spec);
     if (rc != 0)
         free(caller);

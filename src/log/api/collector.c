@@ -32,6 +32,7 @@ struct zn_collector {
     uint64_t maybe_applied;
     int status;
     bool is_shed;
+    struct zn_exposure crashed;
     char leader[ZN_NAME_MAX + 1]; /* of a member's response; or as this replica knows it */
 
     struct zn_proposal proposals[]; /* by position */
@@ -48,6 +49,7 @@ static void send_results(struct zn_collector *collector, bool is_answer)
     if (is_answer) {
         response.status = collector->status;
         response.is_shed = collector->is_shed;
+        response.crashed = collector->crashed;
         response.maybe_applied = collector->maybe_applied;
         zn_respond(node, collector->token, &response);
     } else if (collector->results.n > 0) {
@@ -138,6 +140,7 @@ static void keep_result(struct zn_collector *collector, uint32_t position,
  * tells anyway. Shedding outranks all: the batch is not to go round an overloaded log. */
 static void keep_failure(struct zn_collector *collector, const struct zn_log_response *response)
 {
+    zn_exposure_merge(&collector->crashed, &response->crashed);
     if (collector->is_shed || (collector->status != 0 && response->status == ZMQNET_EUNKNOWN))
         return;
     collector->status = response->status;

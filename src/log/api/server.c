@@ -12,6 +12,7 @@
 #include "log/api/limits.h"
 #include "log/calls/forward.h"
 #include "log/calls/proposals.h"
+#include "log/calls/query.h"
 #include "log/calls/quotas.h"
 #include "log/calls/reads.h"
 #include "log/calls/respond.h"
@@ -37,6 +38,19 @@ static int refuse(const struct incoming *in, int status, const char *why)
     return zn_respond_failure(in->raft->actor->node, in->token, in->request.operation, status, why);
 }
 
+/* For a call that another replica may serve. */
+static int send_elsewhere(const struct incoming *in, int status)
+{
+    const struct zn_log_request *request = &in->request;
+    const struct zn_log_response response = {
+        .operation = request->operation,
+        .status = status,
+        .is_running = request->operation == ZN_LOG_QUERY &&
+                      zn_query_is_running(in->raft->calls, request->body, request->body_bytes),
+    };
+    return zn_respond(in->raft->actor->node, in->token, &response);
+}
+
 /* That this replica closes, or has no memory, is nothing for the client to know. */
 static int status_for_client(int status)
 {
@@ -56,13 +70,15 @@ static struct zn_charge charge_for(const struct incoming *in)
 
 /* ---- appends ---- */
 
-static struct zn_log_response response_of(const zmqnet_result *result)
+static struct zn_log_response response_of(const zmqnet_result *result,
+                                          const struct zn_proposal *proposal)
 {
     return (struct zn_log_response){
         .operation = ZN_LOG_APPEND,
         .status = status_for_client(result->status),
         .is_expired = result->cause == ZMQNET_CAUSE_TOO_OLD,
         .is_shed = result->status == ZMQNET_EFULL,
+        .crashed = zn_log_is_done(result->status) ? (struct zn_exposure){} : proposal->crashed,
         .index = result->index,
         .code = result->code,
         .reply = result->reply,
@@ -73,7 +89,7 @@ static struct zn_log_response response_of(const zmqnet_result *result)
 static void on_applied(const zmqnet_result *result, void *arg)
 {
     const struct zn_proposal *proposal = arg;
-    struct zn_log_response response = response_of(result);
+    struct zn_log_response response = response_of(result, proposal);
     const struct zn_actor *actor = proposal->calls->actor;
     const char *leader = zn_board_leader_name(actor->handle->board);
     memcpy(response.leader, leader, strlen(leader) + 1);
@@ -82,7 +98,8 @@ static void on_applied(const zmqnet_result *result, void *arg)
 
 static void on_applied_in_batch(const zmqnet_result *result, void *collector)
 {
-    const struct zn_log_response response = response_of(result);
+    const struct zn_log_response response =
+        response_of(result, zn_collector_proposal(collector, result->id.seq));
     zn_collector_add(collector, result->id.seq, &response);
 }
 
@@ -96,6 +113,7 @@ static struct zn_proposal proposal_for(const struct incoming *in)
         .deadline_us = now_us + request->timeout_ms * ZN_MS,
         .leader_deadline_us = waits ? now_us + request->leader_wait_ms * ZN_MS : UINT64_MAX,
         .needs_serving = !waits,
+        .caller_counts_crashes = request->counts_crashes,
         .token = in->token,
         .charge = charge_for(in),
         .kind = ZN_COMPLETION_DIRECT,
@@ -237,7 +255,7 @@ static void call_query(const struct query *query)
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
-    int code = zn_actor_query(raft->actor, &shown, &reply, &reply_bytes);
+    int code = zn_query_run(raft->calls, &shown, &reply, &reply_bytes);
     if (code == ZMQNET_CANNOT_APPLY || code == ZMQNET_EREPLY)
         zmqnet_raft_answer(raft, query->token, code, NULL, 0);
     else if (code != ZMQNET_LATER)
@@ -255,6 +273,9 @@ static void on_read(int status, void *arg)
     if (status == 0 && query->operation == ZN_LOG_QUERY) {
         call_query(query);
     } else {
+        response.is_running =
+            query->operation == ZN_LOG_QUERY &&
+            zn_query_is_running(query->raft->calls, query->body, query->body_bytes);
         response.index = status == 0 ? zn_group_applied(query->raft->group).index : 0;
         zn_respond(query->raft->actor->node, query->token, &response);
     }
@@ -350,7 +371,7 @@ static int serve_call(const struct incoming *in)
         return forward(in);
     bool is_serving = zn_group_is_serving(raft->group);
     if (request->leader_wait_ms == 0 && !is_serving)
-        return refuse(in, ZMQNET_ENOLEADER, NULL);
+        return send_elsewhere(in, ZMQNET_ENOLEADER);
     if (request->operation == ZN_LOG_APPEND)
         return append(in);
     if (request->operation != ZN_LOG_COMMIT_INDEX || !is_serving)
@@ -485,7 +506,7 @@ static int explain(char why[ZN_LOG_TEXT_MAX], int status, const char *text)
 
 /* Returns 0, or the status with which to refuse it. */
 static int watch(zmqnet_node *node, const struct zn_logs *logs,
-                 const struct zn_long_poll_message *m, char why[ZN_LOG_TEXT_MAX])
+                 const struct zn_long_poll_message *m, char why[ZN_LOG_TEXT_MAX], bool *is_running)
 {
     struct zn_log_request request;
     if (!zn_log_request_decode(m->body->data, m->body->bytes, &request) ||
@@ -523,7 +544,9 @@ static int watch(zmqnet_node *node, const struct zn_logs *logs,
             "the log does not accept queries, because its program does not define `query`");
     if (!raft->calls->view.keeps_state && is_forwarded)
         return ZMQNET_ENOLEADER;
-    return zn_watches_add(raft->calls, m->from, &request);
+    int status = zn_watches_add(raft->calls, m->from, &request);
+    *is_running = status != 0 && zn_query_is_running(raft->calls, request.body, request.body_bytes);
+    return status;
 }
 
 void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_message *m, void *arg)
@@ -532,7 +555,9 @@ void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_mes
     /* A message takes the place of the one with the same `seq`. */
     zn_route_cancel(logs, m->from);
     char why[ZN_LOG_TEXT_MAX] = "";
-    int status = m->body ? watch(node, logs, m, why) : 0;
-    if (status != 0)
-        zn_respond_to_poller(node, m->from, status, why);
+    struct zn_log_response failure = {.text = why};
+    failure.status = m->body ? watch(node, logs, m, why, &failure.is_running) : 0;
+    failure.text_bytes = strlen(why);
+    if (failure.status != 0)
+        zn_respond_to_poller(node, m->from, failure);
 }

@@ -16,6 +16,7 @@
  *   watches.c    blocking queries
  *   reads.c      linearizable reads (ReadIndex)
  *   forward.c    forwards calls to a member, at a replica without a state
+ *   query.c      runs the program's `query`
  *   quotas.c     the limits on calls in flight
  *   respond.c    answers a request of a client
  *   result.c     the results that callers get
@@ -198,7 +199,8 @@ struct zn_calls {
     atomic_uint calls_n;      /* appends and reads in flight */
     atomic_ullong call_bytes; /* the total size of the bodies of those calls */
     atomic_uint held_queries_n;
-    uint64_t client_bytes; /* this actor's part of shared->client_quotas */
+    atomic_ullong running_query_hash; /* of the body of the query that is running, or 0 */
+    uint64_t client_bytes;            /* this actor's part of shared->client_quotas */
 
     struct zn_proposals proposals;
     struct zn_fair_queue reads; /* the open reads, in the order in which they run */
@@ -232,6 +234,9 @@ static inline int zn_calls_refusal(const struct zn_calls *calls)
     return calls->view.keeps_state || error == ZMQNET_ECONFLICT || error == ZMQNET_ECLUSTER ? error
                                                                                             : 0;
 }
+
+/* Returns the key under which a replica remembers the crashes of its own program's append. */
+static inline uint64_t zn_calls_repeat_key(struct zmqnet_id id) { return id.origin + id.seq; }
 
 /* Returns whether no call of any kind is in flight. */
 static inline bool zn_calls_is_idle(const struct zn_calls *calls)

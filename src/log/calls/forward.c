@@ -26,17 +26,19 @@ struct forward {
     zn_forwarded_fn *done;
 
     uint64_t start_us;
-    uint64_t next_us;      /* when to consider another try */
-    struct zn_set open;    /* the members that have a try */
-    struct zn_set asked;   /* those that have had one in this round */
-    struct zn_tries tries; /* `was_full` is about any refusal */
-    bool is_shed;          /* shed as overload: no other member would take it */
+    uint64_t next_us;           /* when to consider another try */
+    struct zn_set open;         /* the members that have a try */
+    struct zn_set asked;        /* those that have had one in this round */
+    struct zn_tries tries;      /* `was_full` is about any refusal */
+    bool is_shed;               /* shed as overload: no other member would take it */
+    struct zn_exposure crashed; /* the processes that have crashed while they had a try */
     uint8_t body[];
 };
 
 struct attempt {
     struct forward *forward;
     int slot;
+    uint64_t process;
 };
 
 static struct zn_forwarder *forwarder_of(const struct zn_calls *calls)
@@ -104,6 +106,21 @@ static uint64_t hedge_us(const struct forward *forward)
     return part_us < ZN_SECOND ? ZN_SECOND : zn_earlier(part_us, ZN_CALLBACK_STUCK_US);
 }
 
+/* ---- crashes (rule 6) ---- */
+
+static bool is_stopped_by_crashes(const struct forward *forward)
+{
+    uint32_t crashes_max = forward->request.counts_crashes ? 1 : ZN_CRASHES_MAX;
+    return zn_exposure_count(&forward->crashed) >= crashes_max;
+}
+
+/* Whether nobody else keeps the count for a retry. */
+static bool remembers_crashes(const struct zn_log_request *request)
+{
+    return request->operation == ZN_LOG_APPEND && request->caller.owner == 0 &&
+           !request->counts_crashes;
+}
+
 /* ---- the end ---- */
 
 static void free_if_unused(struct forward *forward)
@@ -129,6 +146,12 @@ static void end(struct forward *forward, struct zn_log_response response)
         schedule(forwarder, 0, zn_node_now_us(forward->calls->actor->node));
 
     response.operation = forward->request.operation;
+    response.is_running = false; /* that was said of a member */
+    if (!zn_log_is_done(response.status))
+        response.crashed = forward->crashed;
+    if (zn_exposure_count(&response.crashed) > 0 && remembers_crashes(&forward->request))
+        zn_node_remember_exposure(forward->calls->actor->node,
+                                  zn_calls_repeat_key(forward->request.id), response.crashed);
     if (response.operation == ZN_LOG_APPEND && !zn_log_is_done(response.status))
         response.status = zn_tries_failure(&forward->tries, response.status);
     forward->done(forward->calls, forward->request.id, forward->token, &response);
@@ -164,6 +187,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     struct zn_log_request request = forward->request;
     request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
     request.leader_wait_ms = 0;
+    request.counts_crashes = request.operation != ZN_LOG_COMMIT_INDEX;
     calls->options.identify(calls->options.arg, &request);
     /* Not marked idempotent, so that the mesh ends the call if the member's process exits. */
     const struct zmqnet_call call = {
@@ -174,7 +198,8 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     uint8_t *message = malloc(zn_log_request_bytes_max(&request));
     int rc = ZMQNET_ENOMEM;
     if (attempt && message) {
-        *attempt = (struct attempt){forward, slot};
+        int peer = calls->actor->roster->replicas[slot].node_index;
+        *attempt = (struct attempt){forward, slot, zn_node_process_of(calls->actor->node, peer)};
         size_t bytes = zn_log_request_encode(&request, message);
         rc = zmqnet_request_async(calls->actor->node, calls->actor->roster->replicas[slot].name,
                                   message, bytes, &call, on_receipt, attempt);
@@ -210,6 +235,11 @@ static int choose_member(const struct forward *forward)
 
 static bool ask_next_member(struct forward *forward, uint64_t now_us)
 {
+    uint32_t exposed_n = zn_exposure_count(&forward->crashed);
+    ZN_SET_EACH (slot, &forward->open)
+        exposed_n += forward->calls->actor->roster->replicas[slot].is_up;
+    if (exposed_n >= ZN_CRASHES_MAX)
+        return false;
     int slot = choose_member(forward);
     return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
 }
@@ -227,6 +257,8 @@ static bool is_at_member(const struct forward *forward, uint64_t since_us)
 /* Asks another member if rule 2 says so. Returns when to check again; 0: the call has failed. */
 static uint64_t try_further(struct forward *forward, uint64_t now_us)
 {
+    if (is_stopped_by_crashes(forward))
+        return 0;
     bool is_held = is_at_member(forward, 0);
     if (forward->is_shed || is_refused(forward) || now_us >= last_try_us(forward))
         return is_held ? UINT64_MAX : 0;
@@ -260,9 +292,23 @@ static void start_if_allowed(struct forward *forward, uint64_t now_us)
     forward->next_us = try_further(forward, now_us);
 }
 
+/* The mesh ends a try when its process is known to have ended. Another member that was asked before
+ * that moment would have the call without the caller knowing of the crash. */
+static bool has_unexplained_loss(const struct forward *forward)
+{
+    const struct zn_actor *actor = forward->calls->actor;
+    ZN_SET_EACH (slot, &forward->open) {
+        int peer = actor->roster->replicas[slot].node_index;
+        if (zn_node_presumes_crash(actor->node, zn_node_process_of(actor->node, peer)))
+            return true;
+    }
+    return false;
+}
+
 static void advance(struct forward *forward, uint64_t now_us)
 {
-    bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
+    bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0) &&
+                            !has_unexplained_loss(forward);
     if (forward->calls->view.is_stopped)
         forward->next_us = 0;
     else if (now_us >= forward->next_us || has_lost_members)
@@ -313,7 +359,10 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
         stpcpy(response.leader, forward->calls->actor->roster->replicas[attempt.slot].name);
     if (!zn_log_is_done(response.status))
         zn_tries_failed(&forward->tries, response.status);
-    if (is_final(&response)) {
+    zn_exposure_merge(&forward->crashed, &response.crashed);
+    if (receipt->status == ZMQNET_EUNKNOWN && zn_node_presumes_crash(node, attempt.process))
+        zn_exposure_add(&forward->crashed, attempt.process);
+    if (is_final(&response) || is_stopped_by_crashes(forward)) {
         end(forward, response);
         return;
     }
@@ -354,6 +403,10 @@ int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uin
         .start_us = now_us,
     };
     forward->next_us = last_try_us(forward);
+    if (remembers_crashes(request))
+        forward->crashed =
+            zn_node_recall_exposure(calls->actor->node, zn_calls_repeat_key(request->id));
+    forward->tries.is_in_doubt = zn_exposure_count(&forward->crashed) > 0;
     if (request->body_bytes > 0)
         memcpy(forward->body, request->body, request->body_bytes);
     forward->request.body = forward->body;

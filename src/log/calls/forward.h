@@ -16,6 +16,7 @@
  *      with another log or an older generation refuses it. The rules of log/protocols/identity.h
  *      would act too late, because a call can be sent before the replicas have exchanged their
  *      reports.
+ *   6. A request follows mesh/core/crashes.h, because it may be what ends the members' processes.
  */
 #ifndef ZN_LOG_CALLS_FORWARD_H
 #define ZN_LOG_CALLS_FORWARD_H

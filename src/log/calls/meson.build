@@ -4,6 +4,7 @@ sources = {
   'calls.c': [],
   'forward.c': ['marked'],
   'proposals.c': ['marked'],
+  'query.c': [],
   'quotas.c': [],
   'reads.c': [],
   'respond.c': [],

@@ -174,6 +174,53 @@ static void free_proposal(struct zn_proposal *proposal)
         free(proposal);
 }
 
+/* ---- crashes: mesh/core/crashes.h ---- */
+
+static void count_crash(struct zn_proposal *proposal)
+{
+    const zmqnet_node *node = proposal->calls->actor->node;
+    if (proposal->leader_process != 0 && zn_node_presumes_crash(node, proposal->leader_process))
+        zn_exposure_add(&proposal->crashed, proposal->leader_process);
+}
+
+static uint64_t leader_process(const struct zn_calls *calls)
+{
+    const struct zn_roster *roster = calls->actor->roster;
+    int slot = calls->proposals.leader;
+    if (slot == roster->self)
+        return 0;
+    return zn_node_process_of(calls->actor->node, roster->replicas[slot].node_index);
+}
+
+/* A former leader is judged only when the next one is known. If it had merely lost its connection,
+ * it has usually connected again by then. */
+static bool is_stopped_by_crashes(struct zn_proposal *proposal)
+{
+    const struct zn_calls *calls = proposal->calls;
+    if (proposal->leader_process != 0 && calls->proposals.leader != ZN_NO_SLOT &&
+        proposal->leader_process != leader_process(calls))
+        count_crash(proposal);
+    uint32_t crashes_max = proposal->caller_counts_crashes ? 1 : ZN_CRASHES_MAX;
+    return zn_exposure_count(&proposal->crashed) >= crashes_max;
+}
+
+/* A client remembers for itself. */
+static void remember_crashes(const struct zn_proposal *proposal)
+{
+    if (proposal->charge.caller.owner == 0 && zn_exposure_count(&proposal->crashed) > 0)
+        zn_node_remember_exposure(proposal->calls->actor->node,
+                                  zn_calls_repeat_key(proposal->command->id), proposal->crashed);
+}
+
+static void recall_crashes(struct zn_proposal *proposal)
+{
+    if (proposal->charge.caller.owner != 0)
+        return;
+    proposal->crashed = zn_node_recall_exposure(proposal->calls->actor->node,
+                                                zn_calls_repeat_key(proposal->command->id));
+    proposal->tries.is_in_doubt |= zn_exposure_count(&proposal->crashed) > 0;
+}
+
 /* ---- the end of a proposal without an entry ---- */
 
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
@@ -194,8 +241,10 @@ void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *res
 void zn_proposals_complete_first(struct zn_proposal **ended)
 {
     struct zn_proposal *proposal = *ended;
+    const struct zn_log_response response = {.status = proposal->status,
+                                             .crashed = proposal->crashed};
     const zmqnet_result failure =
-        zn_result_failure(zn_retry_token_of(proposal->command), proposal->status);
+        zn_result_of_response(zn_retry_token_of(proposal->command), &response);
     *ended = proposal->next;
     zn_proposal_complete(proposal,
                          proposal->forwarded_result ? proposal->forwarded_result : &failure);
@@ -208,6 +257,7 @@ static void end_early(struct zn_proposal *proposal, int status)
     int outcome = proposal->forwarded_result ? proposal->forwarded_result->status : status;
     if (outcome != ZMQNET_EUNKNOWN)
         zn_proposals_confirm(&calls->proposals, proposal->command->id);
+    remember_crashes(proposal);
     proposal->status = status;
     proposal->next = calls->proposals.ended;
     calls->proposals.ended = proposal;
@@ -250,7 +300,8 @@ static void on_forwarded(struct zn_calls *calls, struct zmqnet_id id, uint64_t t
 
     bool is_transient =
         status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN || status == ZMQNET_EFULL;
-    if (!is_answered && is_transient && !response->is_shed) {
+    zn_exposure_merge(&proposal->crashed, &response->crashed);
+    if (!is_answered && is_transient && !response->is_shed && !is_stopped_by_crashes(proposal)) {
         /* Try all members again after a pause. */
         proposal->tries.was_full = status == ZMQNET_EFULL;
         proposal->resend_us = calls->actor->now_us + ZN_RAFT_HEARTBEAT_US;
@@ -295,6 +346,7 @@ static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal)
         request.since = command->since;
         request.confirmed = command->confirmed;
         request.authority = command->authority;
+        request.counts_crashes = true;
         request.body = command->body;
         request.body_bytes = command->bytes;
     }
@@ -329,6 +381,8 @@ void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refuse
         return;
     struct zn_proposal *proposal = calls->proposals.pending[slot];
     zn_tries_refused(&proposal->tries, refusal->tries_n);
+    if (proposal->tries.unrefused_n == 0)
+        proposal->leader_process = 0;
     /* The new term itself makes this replica send the proposal again. A further try for each
      * refused one would only add entries to the log. */
     if (refusal->cause == ZN_REFUSAL_OLD_TERM) {
@@ -363,6 +417,11 @@ static void send_proposal(struct zn_calls *calls, struct zn_proposal *proposal)
     proposal->resend_us = UINT64_MAX;
     if (calls->view.is_stopped || zn_calls_refusal(calls) != 0)
         return;
+    if (is_stopped_by_crashes(proposal)) { /* end_overdue() ends it */
+        proposal->resend_us = 0;
+        schedule(&calls->proposals, 0);
+        return;
+    }
     if (goes_to_member(calls, proposal)) {
         send_to_member(calls, proposal);
         return;
@@ -379,6 +438,7 @@ static void send_proposal(struct zn_calls *calls, struct zn_proposal *proposal)
     enum zn_propose_outcome outcome = calls->options.propose(
         calls->options.arg, proposal, is_here ? 0 : budget_us(calls, proposal));
     if (outcome == ZN_PROPOSE_SENT) {
+        proposal->leader_process = leader_process(calls);
         zn_tries_sent(&proposal->tries);
         return;
     }
@@ -474,6 +534,7 @@ static void open_proposal(struct zn_proposal *proposal)
     if (calls->proposals.pending_n == 0)
         end_silence(calls);
     insert(proposal);
+    recall_crashes(proposal);
     zn_schedule_turn(calls->actor);
     send_proposal(calls, proposal); /* to a former leader, perhaps, which refuses it */
     schedule(&calls->proposals, proposal->resend_us);
@@ -614,6 +675,7 @@ struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id i
 void zn_proposals_put_back(struct zn_proposal *proposal)
 {
     proposal->tries.is_in_doubt = true; /* its entry is committed */
+    proposal->leader_process = 0;
     proposal->resend_us = UINT64_MAX;
     struct zn_proposals *proposals = &proposal->calls->proposals;
     if (find(proposals, proposal->command->id) == ZN_INDEX_NONE && reserve_slot(proposals))
@@ -651,9 +713,11 @@ static void end_overdue(struct zn_calls *calls, bool ends_all, bool turns_client
 {
     struct zn_proposals *proposals = &calls->proposals;
     for (uint32_t slot = proposals->pending_n; slot-- > 0;) {
-        const struct zn_proposal *proposal = proposals->pending[slot];
+        struct zn_proposal *proposal = proposals->pending[slot];
         bool is_turned_away = turns_clients_away && proposal->needs_serving;
-        if (ends_all || is_turned_away || timeout_us(proposal) <= calls->actor->now_us) {
+        if (ends_all || is_turned_away || timeout_us(proposal) <= calls->actor->now_us ||
+            is_stopped_by_crashes(proposal)) {
+            count_crash(proposal);
             int status = zn_tries_failure(&proposal->tries, failure_cause(calls, proposal));
             end_early(take(calls, slot), status);
         }

@@ -5,7 +5,8 @@
  * A command is sent to the leader, and stays open until this replica applies an entry with the
  * command's id. It is resent only after a new term, a new connection, a refusal, or a period in
  * which nothing makes progress. The log may still contain the command several times. The client
- * sessions ensure that only the first entry counts.
+ * sessions ensure that only the first entry counts. A command may be what has crashed its leader,
+ * so it is resent only as far as mesh/core/crashes.h allows.
  *
  * The commands that the callbacks of a batched run (log/apply/applier.h) append are gathered, and
  * opened together. That takes one reading of the clock, no extra wake-up, and one AppendEntries.
@@ -27,8 +28,9 @@ struct zn_proposal {
     uint64_t deadline_us;
     /* The proposal fails unless it has been sent by this time. UINT64_MAX means no limit. */
     uint64_t leader_deadline_us;
-    bool needs_serving; /* the proposal fails as soon as this replica is not serving */
-    uint64_t token;     /* the token of a client's message */
+    bool needs_serving;         /* the proposal fails as soon as this replica is not serving */
+    bool caller_counts_crashes; /* so the proposal fails after the first crash */
+    uint64_t token;             /* the token of a client's message */
     struct zn_charge charge;
     zmqnet_raft_done *done;
     enum zn_completion_kind kind;
@@ -38,8 +40,10 @@ struct zn_proposal {
     /* Counts the tries that may have been applied. Here, `was_full` describes only the latest
      * refusal. */
     struct zn_tries tries;
-    uint32_t pause_us;  /* the back-off after the last refusal */
-    uint64_t resend_us; /* when to resend; UINT64_MAX if no resend is scheduled */
+    uint64_t leader_process;    /* the other process that has the last try, or 0 */
+    struct zn_exposure crashed; /* the processes that have crashed while they had a try */
+    uint32_t pause_us;          /* the back-off after the last refusal */
+    uint64_t resend_us;         /* when to resend; UINT64_MAX if no resend is scheduled */
 
     /* For a proposal that has ended without an entry that is applied here. */
     struct zn_proposal *next; /* also links the proposals that are gathered in a batch */

@@ -96,17 +96,12 @@ struct zn_blob *zn_respond_encode(const struct zn_log_response *response)
     return blob;
 }
 
-void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, int status, const char *why)
+void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, struct zn_log_response failure)
 {
-    const struct zn_log_response response = {
-        .operation = ZN_LOG_QUERY,
-        .status = status,
-        .text = why,
-        .text_bytes = why ? strlen(why) : 0,
-    };
+    failure.operation = ZN_LOG_QUERY;
     uint8_t message[SHORT_BYTES]; /* the transport copies so short a body */
-    assert(zn_log_response_bytes_max(&response) <= sizeof message);
+    assert(zn_log_response_bytes_max(&failure) <= sizeof message);
     struct zn_blob blob = {
-        .refs = 1, .data = message, .bytes = zn_log_response_encode(&response, message)};
-    zn_node_answer_poller(node, to, handler_code(&response), &blob);
+        .refs = 1, .data = message, .bytes = zn_log_response_encode(&failure, message)};
+    zn_node_answer_poller(node, to, handler_code(&failure), &blob);
 }

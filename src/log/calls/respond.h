@@ -24,6 +24,6 @@ uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes);
 /* Encodes a response. Returns NULL if memory is short. */
 struct zn_blob *zn_respond_encode(const struct zn_log_response *response);
 /* In the loop: ends a long poll without an answer. `why` may be NULL. */
-void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, int status, const char *why);
+void zn_respond_to_poller(zmqnet_node *node, struct zn_poller to, struct zn_log_response failure);
 
 #endif

@@ -17,6 +17,7 @@
 #include "log/actor/schedule.h"
 #include "log/calls/forward.h"
 #include "log/calls/limits.h"
+#include "log/calls/query.h"
 #include "log/calls/respond.h"
 #include "log/calls/result.h"
 #include "mesh/loop/limits.h"
@@ -295,7 +296,13 @@ static void drop(struct watcher *watcher)
 
 static void end_with(struct watcher *watcher, int status)
 {
-    zn_respond_to_poller(watcher->calls->actor->node, watcher->from, status, NULL);
+    const struct zn_watch *watch = watcher->watch;
+    const struct zn_log_response failure = {
+        .status = status,
+        .is_running = watch && zn_query_is_running(watcher->calls, zn_blob_data(watch->body),
+                                                   zn_blob_bytes(watch->body)),
+    };
+    zn_respond_to_poller(watcher->calls->actor->node, watcher->from, failure);
     drop(watcher);
 }
 
@@ -611,7 +618,7 @@ static struct result call_query(struct zn_calls *calls, struct zn_watch *watch, 
     zn_read_set_clear(&watch->reads);
     if (txn)
         txn->reads = &watch->reads;
-    int code = zn_actor_query(calls->actor, &query, &reply, &reply_bytes);
+    int code = zn_query_run(calls, &query, &reply, &reply_bytes);
     if (txn)
         txn->reads = NULL;
     if (txn && code != ZMQNET_LATER) /* a later answer may depend on anything */
@@ -707,6 +714,13 @@ static void on_forwarded(const struct zn_log_response *response, enum zmqnet_cau
     struct watcher *watcher = arg;
     (void)cause;
     watcher->forwarded = NULL;
+    if (zn_exposure_count(&response->crashed) > 0) { /* the caller counts them too */
+        const struct zn_log_response failure = {.status = ZMQNET_ENOLEADER,
+                                                .crashed = response->crashed};
+        zn_respond_to_poller(watcher->calls->actor->node, watcher->from, failure);
+        drop(watcher);
+        return;
+    }
     struct result result = {.status = response->status};
     if (result.status == ZMQNET_ENEVERSENT || result.status == ZMQNET_ECLOSED)
         result.status = ZMQNET_ENOLEADER;
@@ -723,6 +737,7 @@ static int forward(struct watcher *watcher, const struct zn_log_request *request
     const struct zn_calls *calls = watcher->calls;
     struct zn_long_poll_spec spec = {
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
+    spec.repeat_key = zn_query_key(request);
     spec.request.leader_wait_ms = 0; /* the caller asks again */
     if (!request->has_name)
         zn_log_request_set_name(&spec.request, calls->actor->options->name);

@@ -19,11 +19,13 @@
 /* Whom a call is for. */
 struct addressee {
     enum zn_ask ask;
-    const char *target; /* NULL: all, or any */
-    uint32_t preferred; /* as in struct zn_call_spec */
-    bool is_sticky;     /* as in struct zn_call_spec */
-    uint32_t batch_n;   /* as in struct zn_call_spec */
-    uint64_t asked_us;  /* as in struct zn_any_request */
+    const char *target;  /* NULL: all, or any */
+    uint32_t preferred;  /* as in struct zn_call_spec */
+    bool is_sticky;      /* as in struct zn_call_spec */
+    uint32_t batch_n;    /* as in struct zn_call_spec */
+    uint64_t asked_us;   /* as in struct zn_any_request */
+    uint64_t repeat_key; /* as in struct zn_call_spec */
+    bool is_suspect;     /* as in struct zn_call_spec */
 };
 
 /* ---- queueing ---- */
@@ -58,12 +60,14 @@ static int body_check(const zmqnet_node *node, const void *body, size_t bytes)
     return bytes > node->message_max ? ZMQNET_ETOOBIG : 0;
 }
 
-static void classify_for_log(struct zn_pending *p, const void *body, size_t bytes)
+static void classify_for_log(const zmqnet_node *node, struct zn_pending *p, const void *body,
+                             size_t bytes)
 {
     struct zn_log_request request;
     if (!zn_log_request_decode(body, bytes, &request))
         return;
     p->call.is_query = request.operation == ZN_LOG_QUERY;
+    p->call.counts_crashes = request.counts_crashes && node->self < 0 && p->call.ask == ZN_ASK_ONE;
     p->is_append = request.operation == ZN_LOG_APPEND && request.id.seq == 0;
     if (p->is_append && request.has_name)
         p->shard_key = zn_node_shard_key(request.name);
@@ -81,6 +85,8 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
         .call.is_sticky = to.is_sticky,
         .call.is_declined = to.is_sticky ? zn_log_is_shed : NULL,
         .call.batch_n = to.batch_n,
+        .call.repeat_key = to.repeat_key,
+        .call.is_suspect = to.is_suspect,
         .asked_us = to.asked_us,
         .done = done,
         .arg = arg,
@@ -101,7 +107,7 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
     if (rc == 0)
         rc = body_check(node, body, body_bytes);
     if (rc == 0 && own.channel == ZMQNET_CHANNEL_LOG)
-        classify_for_log(&p, body, body_bytes);
+        classify_for_log(node, &p, body, body_bytes);
     if (rc == 0 && !done) {
         rc = zn_node_reserve_completion(node, arg, &completion);
         p.done = zn_queue_receipt;
@@ -138,6 +144,8 @@ int zn_request_any_async(zmqnet_node *client, struct zn_any_request how, const v
         .is_sticky = true,
         .batch_n = how.batch_n,
         .asked_us = how.asked_us,
+        .repeat_key = how.repeat_key,
+        .is_suspect = how.is_suspect,
     };
     return ask(client, to, body, body_bytes, call, done, arg);
 }

@@ -13,6 +13,8 @@ struct zn_any_request {
      * call then starts at once, even if the node is stopping, and may complete before the function
      * returns. */
     uint64_t asked_us;
+    uint64_t repeat_key; /* as in struct zn_call_spec */
+    bool is_suspect;     /* as in struct zn_call_spec */
 };
 
 /* Like zmqnet_request_async(), for a request from a log's client to any replica. The request is not

@@ -15,6 +15,7 @@
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/isolation.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 
@@ -99,12 +100,14 @@ static void client_run(struct zn_mesh *m, struct zn_call *c)
 {
     zn_call_set_state(c, ZN_CALL_OPEN);
     c->via = c->spec.ask == ZN_ASK_STATUS ? c->spec.target : m->via_only;
-    if (c->via < 0) {
+    if (c->spec.counts_crashes)
+        zn_isolation_begin(m, c);
+    if (c->via >= 0)
+        zn_link_enable(m, c->via);
+    if (c->via < 0 || zn_exposure_count(&c->exposure) > 0)
         zn_call_changed(m, c);
-        return;
-    }
-    zn_link_enable(m, c->via);
-    zn_delivery_begin(m, c, c->via);
+    else
+        zn_delivery_begin(m, c, c->via);
 }
 
 void zn_call_run(struct zn_mesh *m, struct zn_call *c)

@@ -9,6 +9,7 @@
 #include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
 #include "mesh/core/tries.h"
+#include "mesh/wire/exposure.h"
 
 /* A call passes through these states in order, and may be freed in any of them. */
 enum zn_call_state {
@@ -70,6 +71,17 @@ struct zn_call {
      * instead, because a call that one replica has declined must know which other replica may still
      * answer. */
     struct zn_tries tries;
+    /* Only with spec.counts_crashes. A call passes through these states in order (isolation.h). */
+    struct zn_exposure exposure;
+    enum {
+        ZN_SUSPICION_NONE,
+        ZN_SUSPICION_WAITING, /* it was in a crash, and waits for its turn */
+        ZN_SUSPICION_SENT,
+        ZN_SUSPICION_STOPPED, /* it ends with ZMQNET_CAUSE_CRASHED */
+    } suspicion;
+    /* zn_crashes.n when the suspect was sent, if no process had it then. A replica may still pass
+     * it to one of those processes, but cannot have crashed that process with it. */
+    uint64_t earlier_crashes_n;
     /* What zn_mesh_admit_query() has charged to zn_call_table.queries for this call. */
     uint32_t query_bytes;
     size_t reply_bytes; /* the total length of the replies of all deliveries */

@@ -17,6 +17,7 @@
 
 #include "base/limits.h"
 #include "base/units.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
 #include "mesh/core/limits.h"
@@ -74,6 +75,8 @@ static uint64_t expected_us(struct zn_mesh *m, const struct zn_call *c, int peer
     assert(c->spec.ask != ZN_ASK_STATUS);
     const struct zn_route *w = &p->routes[c->spec.ask];
     if (!zn_call_delivery(m, c, peer)->name || zn_call_sending(m, c, peer)->unfit)
+        return NEVER_US;
+    if (!zn_crashes_admit(m, c->exposure, peer))
         return NEVER_US;
     if (p->state != ZMQNET_STATE_UP)
         return p->state == ZMQNET_STATE_SUSPECT ? SUSPECT_US : NEVER_US;

@@ -53,6 +53,8 @@ void zn_deadline_tick(struct zn_mesh *m, struct zn_call *c)
     if (m->now_us >= k->linger_us)
         zn_quorum_complete(m, c, ZMQNET_ENOQUORUM, NULL);
     if (m->now_us >= k->retry_us) {
+        if (zn_exposure_count(&c->exposure) > 0) /* it may be waiting in isolation.c */
+            zn_call_changed(m, c);
         k->attempt++;
         zn_call_table_plan_retry(c);
         if (!zn_quorum_try_another(m, c, 0))

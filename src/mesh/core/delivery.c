@@ -19,6 +19,7 @@
 #include "base/simulation.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/internal.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
@@ -182,6 +183,8 @@ void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer)
     set_state(m, c, peer, ZN_DELIVERY_SENT);
     if (c->spec.ask != ZN_ASK_STATUS)
         zn_set_add(&m->submitted, peer);
+    if (c->spec.counts_crashes)
+        zn_crashes_expose(m, &c->exposure, peer);
     t->not_run = false;
     t->is_declined = false;
     if (t->sends < UINT16_MAX)

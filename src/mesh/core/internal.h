@@ -15,12 +15,14 @@
  *   deadline.c         retries and expiry of calls
  *   call.c             starts calls, and evicts old ones when the table is full
  *   quorum.c           completes calls: failover, quorum, receipt
+ *   isolation.c        stops or delays the calls that were in a crashed process
  *   coordinator.c      a client's choice of coordinator
  *   link.c             the single connection to each peer
  *   handshake.c        writes and validates HELLOs
  *   peer.c             the state of each peer
  *   dedup.c            the dedup table: known ids, their answers, low watermarks
  *   delivery.c         a call at one peer; the queue and in-flight limit of each peer
+ *   crashes.c          which processes have crashed, and which may get a call
  *   call_table.c       allocates and finds calls
  *   status.c           status reports
  *   reachability.c     the link states that peers report
@@ -39,8 +41,10 @@
 #include "base/set.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/dedup.h"
 #include "mesh/core/drain.h"
+#include "mesh/core/isolation.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
 #include "mesh/core/peer.h"
@@ -107,6 +111,8 @@ struct zn_mesh {
     struct zn_rate_limit silent_reports; /* limits the rate of reports about silent peers */
 
     struct zn_call_table calls;
+    struct zn_crashes crashes;
+    struct zn_isolation isolation;
     struct zn_dedup dedup;
     struct zn_origins origins;
     struct zn_drain drain;

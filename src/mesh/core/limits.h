@@ -74,6 +74,13 @@
 #define ZN_RETRY_BACKOFF_MAX_US (ZN_SECOND)
 /* The transfer of a long body extends a call's deadline, up to this multiple of its timeout. */
 #define ZN_TIMEOUTS_MAX 10
+/* crashes.h: the crashed processes that a node knows, and the failed calls whose exposure it keeps
+ * for a repeat. */
+constexpr uint32_t ZN_CRASHED_PROCESSES_MAX = 32;
+constexpr uint32_t ZN_REMEMBERED_EXPOSURES_MAX = 256;
+constexpr uint64_t ZN_EXPOSURE_KEEP_US = 60 * ZN_SECOND;
+/* After a crash, so many calls of a client are sent one at a time (isolation.h). */
+constexpr uint32_t ZN_ISOLATED_CALLS_MAX = 128;
 /* The bytes that each pending append or query of a client counts against the client's quota, in
  * addition to its body. */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)

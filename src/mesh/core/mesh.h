@@ -97,6 +97,10 @@ struct zn_call_spec {
      * batch_n calls towards all limits. Each reply causes a PROGRESS action, both interim replies
      * and the receipts of all replicas. */
     uint32_t batch_n;
+    /* For a client's call to a log: the call follows crashes.h. `repeat_key` is shared with its
+     * earlier tries, or is 0. `is_suspect` says that it was part of a batch in the last crash. */
+    bool counts_crashes, is_suspect;
+    uint64_t repeat_key;
     bool progress; /* emit a PROGRESS action whenever a delivery is settled */
     /* ASK_ALL only: if deliveries are still open when the call completes, emit a second DONE action
      * with their final outcomes. */

@@ -14,6 +14,7 @@
 #include "base/id.h"
 #include "base/simulation.h"
 #include "mesh/core/actions.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
 
@@ -68,6 +69,10 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
 {
     struct zn_peer *p = &m->peers[peer];
     p->cause = cause;
+    p->is_stopping |= to == ZMQNET_STATE_CLOSING || cause == ZMQNET_CAUSE_LEFT;
+    p->is_cut |= to == ZMQNET_STATE_CONNECTING && !p->is_stopping;
+    if (p->is_cut && cause == ZMQNET_CAUSE_REFUSED)
+        zn_crashes_note(m, p->incarnation);
     if (p->state == to)
         return;
     assert(states[p->state].transitions & (1u << to));
@@ -91,6 +96,10 @@ void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
     bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->link.legacy;
     if (restarted)
         zn_actions_notify_peer(m, ZN_NOTIFICATION_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
+    if (restarted && !p->is_stopping)
+        zn_crashes_note(m, p->incarnation);
+    p->is_stopping = p->is_cut = false;
+    zn_crashes_review_calls(m);
     if (p->incarnation != incarnation)
         p->claims_client = zn_id_needs_proof(incarnation) ||
                            zn_index_find(&m->origins.by_number, incarnation, 0) != ZN_NONE;

@@ -34,6 +34,9 @@ struct zn_peer {
     uint64_t own_mask;
     /* the peer has sent BYE, and has not connected again since */
     bool left;
+    /* What is known of the end of `incarnation` (crashes.h): it has announced a shutdown, or has
+     * closed its last connection without doing so. */
+    bool is_stopping, is_cut;
     /* Client only: this replica has refused a call or failed to answer it in time, so new calls
      * prefer other coordinators until this time (ZN_AVOID_US). */
     uint64_t avoid_until_us;

@@ -18,6 +18,7 @@
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/isolation.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 
@@ -53,6 +54,8 @@ static enum zmqnet_cause status_cause(struct zn_mesh *m, const struct zn_call *c
 {
     if (c->status == 0)
         return ZMQNET_CAUSE_NONE;
+    if (c->suspicion == ZN_SUSPICION_STOPPED)
+        return ZMQNET_CAUSE_CRASHED;
     if (c->refused_by_self)
         return ZMQNET_CAUSE_COORDINATOR;
     if (zn_is_client(m) && c->via < 0)
@@ -153,6 +156,8 @@ void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                         const struct zn_msg *receipt)
 {
     c->status = status;
+    if (c->spec.counts_crashes)
+        zn_isolation_end(m, c);
     if (zn_is_client(m) && may_have_stragglers(m, c, receipt))
         note_stragglers(m, c, receipt != NULL);
     c->clock.linger_us = UINT64_MAX;
@@ -283,7 +288,7 @@ static void replace_coordinator(struct zn_mesh *m, struct zn_call *c)
 
 static void client_decide(struct zn_mesh *m, struct zn_call *c)
 {
-    if (c->pending > 0) {
+    if (c->pending > 0 && !(c->spec.counts_crashes && zn_isolation_holds_back(m, c))) {
         if (c->via < 0)
             c->via = zn_coordinator_choose(m, c);
         else if (zn_delivery_may_fail_over(m, c))
@@ -299,6 +304,8 @@ static void client_decide(struct zn_mesh *m, struct zn_call *c)
         outcome = ZMQNET_OUTCOME_NEVER_SENT;
         zn_call_delivery(m, c, c->via)->outcome = outcome;
     }
+    if (c->suspicion == ZN_SUSPICION_STOPPED)
+        outcome = ZMQNET_OUTCOME_UNKNOWN;
     deliveries_without_receipt(m, c, outcome);
     zn_quorum_complete(m, c, statuses[outcome], NULL);
 }
@@ -338,6 +345,19 @@ static void replica_decide(struct zn_mesh *m, struct zn_call *c)
     }
 }
 
+/* A suspect may have been examined in this step already, so it is not enough to mark it. */
+static void pass_turn(struct zn_mesh *m)
+{
+    m->isolation.has_turn_ended = false;
+    for (uint32_t slot = 0; slot < m->calls.fresh && !m->isolation.call; slot++) {
+        struct zn_call *c = &m->calls.at[slot];
+        if (c->state == ZN_CALL_OPEN && c->suspicion == ZN_SUSPICION_WAITING) {
+            zn_call_changed(m, c);
+            client_decide(m, c);
+        }
+    }
+}
+
 void zn_quorum_decide(struct zn_mesh *m)
 {
     for (uint32_t i = 0; i < m->calls.changed_n; i++) {
@@ -351,4 +371,6 @@ void zn_quorum_decide(struct zn_mesh *m)
             emit_done(m, c, NULL);
         }
     }
+    while (m->isolation.has_turn_ended)
+        pass_turn(m);
 }

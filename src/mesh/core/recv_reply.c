@@ -19,12 +19,14 @@
 #include "mesh/core/call.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/coordinator.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 #include "mesh/core/quorum.h"
+#include "mesh/wire/log_protocol.h"
 
 static void late(struct zn_mesh *m, int peer, const struct zn_msg *msg)
 {
@@ -56,6 +58,8 @@ static void delivery_not_run(struct zn_mesh *m, struct zn_call *c, int peer,
     ZN_SOMETIMES(cause == ZMQNET_CAUSE_PEER_FULL, "a full peer refuses a request");
     t->not_run = true;
     t->refusals++;
+    if (c->spec.counts_crashes && t->sends == 1 && cause != ZMQNET_CAUSE_COORDINATOR)
+        zn_crashes_answered(m, &c->exposure, peer, nullptr);
     t->cause = cause;
     uint32_t doublings = k->backoffs < 7 ? k->backoffs : 7;
     uint64_t backoff_us = (10 * ZN_MS) << doublings;
@@ -253,6 +257,20 @@ static void receive_interim(struct zn_mesh *m, struct zn_call *c, int peer,
     emit_batch_reply(m, c, peer, &reply);
 }
 
+/* Returns whether the call has now been in too many crashes, and must not be tried again. */
+static bool note_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
+                         const struct zmqnet_delivery *answer)
+{
+    struct zn_log_response response;
+    bool is_valid = zn_log_response_decode(answer->reply, answer->reply_bytes, &response);
+    for (uint32_t i = 0; i < ZN_CRASHES_MAX; i++)
+        if (zn_crashes_is_earlier(m, response.crashed.processes[i], c->earlier_crashes_n))
+            response.crashed.processes[i] = 0;
+    zn_crashes_answered(m, &c->exposure, peer, is_valid ? &response : nullptr);
+    zn_call_changed(m, c);
+    return zn_crashes_count(m, &c->exposure) >= ZN_CRASHES_MAX;
+}
+
 static void receive_receipt(struct zn_mesh *m, struct zn_call *c, int peer, struct zn_msg *msg)
 {
     if (c->spec.batch_n > 0)
@@ -263,6 +281,9 @@ static void receive_receipt(struct zn_mesh *m, struct zn_call *c, int peer, stru
         zn_call_sending(m, c, peer)->is_declined = is_declined;
         c->tries.is_in_doubt |= !is_declined;
     }
+    if (c->spec.counts_crashes && msg->deliveries->code != 0 &&
+        note_refusal(m, c, peer, msg->deliveries))
+        return;
     if (!retries_refusal(m, c, peer, msg) && !awaits_holder(m, c, peer))
         client_answered(m, c, peer, msg);
 }

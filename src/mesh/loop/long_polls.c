@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/limits.h"
 #include "mesh/core/tries.h"
 #include "mesh/loop/limits.h"
@@ -17,6 +18,10 @@
 #define SEQ_SLOTS (2 * ZN_HELD_QUERIES_MAX) /* so that a free one is soon found */
 #define CANCEL_ID_BITS 12
 #define NOWHERE (-1)
+
+/* After a crash. An election, and the retries of the other calls, usually take less. */
+constexpr uint64_t PAUSE_MIN_US = 250 * ZN_MS;
+constexpr uint64_t PAUSE_MAX_US = 750 * ZN_MS;
 
 /* Asks the loop to begin a poll, or to cancel one. Many share a slot of the command ring, and leave
  * the other slots to appends. */
@@ -49,6 +54,8 @@ struct zn_long_poll {
     struct zn_set asked; /* in this round */
     uint64_t backoff_us;
     int failure; /* the last refusal */
+    struct zn_exposure exposure;
+    uint64_t paused_until_us; /* 0: it has not paused for a crash */
 
     uint8_t body[];
 };
@@ -85,8 +92,16 @@ static void end(struct zn_long_poll *poll, const struct zn_log_response *respons
 {
     zn_long_poll_done *done = poll->spec.done;
     void *arg = poll->spec.arg;
+    struct zn_log_response told = *response;
+    bool is_answered = zn_log_is_done(told.status) || told.status == ZMQNET_EUNCHANGED;
+    bool is_settled = is_answered || cause == ZMQNET_CAUSE_CRASHED;
+    if (!is_answered)
+        told.crashed = zn_crashes_among(poll->node->mesh, &poll->exposure);
+    if (cause != ZMQNET_CAUSE_INTERRUPTED)
+        zn_crashes_remember(poll->node->mesh, poll->spec.repeat_key,
+                            is_settled ? (struct zn_exposure){} : poll->exposure);
     free_poll(poll); /* first: the callback may ask again */
-    done(response, cause, arg);
+    done(&told, cause, arg);
 }
 
 static void end_with(struct zn_long_poll *poll, int status, enum zmqnet_cause cause)
@@ -119,6 +134,9 @@ static void receive(struct zn_long_poll *poll, const struct zn_msg *msg)
     struct zn_long_polls *polls = &poll->node->long_polls;
     if (msg->interim) {
         poll->is_held = true;
+        poll->exposure = (struct zn_exposure){};
+        zn_crashes_expose(poll->node->mesh, &poll->exposure, poll->replica);
+        poll->paused_until_us = 0;
         polls->preferred = (uint32_t)poll->replica + 1;
         if (poll->spec.held)
             poll->spec.held(poll->spec.arg);
@@ -131,6 +149,9 @@ static void receive(struct zn_long_poll *poll, const struct zn_msg *msg)
     struct zn_log_response response;
     bool has_response = msg->code >= 0 && msg->body &&
                         zn_log_response_decode(msg->body->data, msg->body->bytes, &response);
+    if (msg->code != 0)
+        zn_crashes_answered(poll->node->mesh, &poll->exposure, poll->replica,
+                            has_response ? &response : nullptr);
     if (!has_response) {
         move_on(poll, msg->code == ZMQNET_CODE_MAX ? ZMQNET_ENOLOG : ZMQNET_ENOLEADER);
     } else if (msg->code == ZMQNET_CODE_TRY_ANOTHER && !zn_log_is_done(response.status)) {
@@ -256,8 +277,10 @@ static void ask(struct zn_long_poll *poll, int replica)
     polls->by_seq[poll->seq % SEQ_SLOTS] = poll;
     poll->replica = replica;
     schedule(poll, poll->deadline_us);
-    if (replica != node->self)
+    if (replica != node->self) {
+        zn_crashes_expose(node->mesh, &poll->exposure, replica);
         zn_mesh_await_answer(node->mesh, replica, poll->deadline_us);
+    }
     transmit(poll, body);
     zn_blob_drop(&body);
 }
@@ -273,19 +296,42 @@ static bool may_ask(const struct zn_long_poll *poll, int replica)
     return is_up && (node->via < 0 || replica == node->via);
 }
 
+/* Rule 4. Returns whether the poll is pausing. */
+static bool pause_after_crash(struct zn_long_poll *poll)
+{
+    const zmqnet_node *node = poll->node;
+    for (uint32_t i = 0; i < ZN_CRASHES_MAX && poll->paused_until_us == 0; i++) {
+        if (!zn_crashes_is_presumed(node->mesh, poll->exposure.processes[i]))
+            continue;
+        uint64_t random = poll->spec.repeat_key ^ node->incarnation;
+        uint64_t pause_us = PAUSE_MIN_US + random % (PAUSE_MAX_US - PAUSE_MIN_US);
+        uint64_t spare_us = (poll->deadline_us - node->now_us) / 4;
+        poll->paused_until_us = node->now_us + (pause_us < spare_us ? pause_us : spare_us);
+    }
+    if (node->now_us >= poll->paused_until_us)
+        return false;
+    schedule(poll, poll->paused_until_us);
+    return true;
+}
+
 static void try_next(struct zn_long_poll *poll)
 {
     zmqnet_node *node = poll->node;
+    if (zn_crashes_count(node->mesh, &poll->exposure) >= ZN_CRASHES_MAX) {
+        end_with(poll, ZMQNET_EUNKNOWN, ZMQNET_CAUSE_CRASHED);
+        return;
+    }
     /* Callers spread over the replicas, and each stays at one, where its equal queries meet. */
     uint32_t preferred = node->long_polls.preferred;
     uint64_t first = preferred != 0 ? preferred - 1 : node->incarnation >> 16;
     struct zn_set candidates = {0};
     for (int replica = 0; replica < (int)node->peers->n; replica++)
-        if (may_ask(poll, replica))
+        if (may_ask(poll, replica) && zn_crashes_admit(node->mesh, poll->exposure, replica))
             zn_set_add(&candidates, replica);
     int replica = zn_tries_next_replica(candidates, poll->asked, (int)(first % node->peers->n));
     if (replica >= 0) {
-        ask(poll, replica);
+        if (!pause_after_crash(poll))
+            ask(poll, replica);
         return;
     }
 
@@ -414,6 +460,7 @@ static bool begin(struct zn_long_poll *poll)
         *poll->link = poll;
     }
     poll->unheld_us = poll->node->now_us;
+    poll->exposure = zn_crashes_recall(poll->node->mesh, poll->spec.repeat_key);
     schedule(poll, 0);
     return true;
 }

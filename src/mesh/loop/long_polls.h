@@ -14,6 +14,9 @@
  *   3. A replica confirms in an interim reply that the known answer is still valid. The poll can
  *      therefore end as "unchanged" at its deadline, without waiting for a message that might be
  *      late.
+ *   4. A poll follows mesh/core/crashes.h. Most polls in a crashed process were idle, and should
+ *      not be in the next crash too. So each pauses for a random time before it goes to the next
+ *      process, and is cleared of suspicion when that process holds it.
  */
 #ifndef ZN_MESH_LOOP_LONG_POLLS_H
 #define ZN_MESH_LOOP_LONG_POLLS_H

@@ -122,6 +122,13 @@ const struct zn_module **zn_node_module(zmqnet_node *node);
 int zn_node_find(const zmqnet_node *node, const char *name);
 /* Returns whether the peer is connected. `peer` may be -1. */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
+/* Returns the incarnation of the peer's last connection, or 0. `peer` may be -1, or this node. */
+uint64_t zn_node_process_of(const zmqnet_node *node, int peer);
+/* As zn_crashes_is_presumed(), zn_crashes_remember() and zn_crashes_recall() in
+ * mesh/core/crashes.h. */
+bool zn_node_presumes_crash(const zmqnet_node *node, uint64_t process);
+void zn_node_remember_exposure(zmqnet_node *node, uint64_t key, struct zn_exposure exposure);
+struct zn_exposure zn_node_recall_exposure(const zmqnet_node *node, uint64_t key);
 /* Returns whether the peer is connected and has the same peers file as this node. `peer` may be
  * -1. */
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
@@ -211,7 +218,8 @@ struct zn_long_poll_spec {
     void (*held)(void *arg);
     zn_long_poll_done *done;
     void *arg;
-    uint64_t cancel_id; /* for zn_node_interrupt_long_poll(); 0: none */
+    uint64_t repeat_key; /* shared by all calls of the same query (mesh/core/crashes.h) */
+    uint64_t cancel_id;  /* for zn_node_interrupt_long_poll(); 0: none */
 };
 /* Starts a long poll. Any thread. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED or ZMQNET_ENOMEM. */
 int zn_node_long_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec);

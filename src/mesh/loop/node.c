@@ -23,6 +23,7 @@
 #include "base/errors.h"
 #include "base/id.h"
 #include "base/units.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/limits.h"
 #include "mesh/curve/pair.h"
 #include "mesh/peers/keyed.h"
@@ -486,6 +487,26 @@ int zn_node_find(const zmqnet_node *node, const char *name)
 bool zn_node_is_up(const zmqnet_node *node, int peer)
 {
     return peer >= 0 && zn_mesh_is_up(node->mesh, peer);
+}
+
+uint64_t zn_node_process_of(const zmqnet_node *node, int peer)
+{
+    return peer >= 0 && peer != node->self ? zn_mesh_peer_incarnation(node->mesh, peer) : 0;
+}
+
+bool zn_node_presumes_crash(const zmqnet_node *node, uint64_t process)
+{
+    return zn_crashes_is_presumed(node->mesh, process);
+}
+
+void zn_node_remember_exposure(zmqnet_node *node, uint64_t key, struct zn_exposure exposure)
+{
+    zn_crashes_remember(node->mesh, key, exposure);
+}
+
+struct zn_exposure zn_node_recall_exposure(const zmqnet_node *node, uint64_t key)
+{
+    return zn_crashes_recall(node->mesh, key);
 }
 
 bool zn_node_config_matches(const zmqnet_node *node, int peer)

@@ -162,7 +162,8 @@ enum {
     REQUEST_LOG_ID,
     REQUEST_GENERATION,
     REQUEST_AUTHORITY,
-    REQUEST_FIELDS = REQUEST_AUTHORITY,
+    REQUEST_COUNTS_CRASHES,
+    REQUEST_FIELDS = REQUEST_COUNTS_CRASHES,
 };
 
 static_assert(REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX <= ZN_LOG_REQUEST_HEAD_BYTES,
@@ -215,6 +216,7 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_fixed64(&out, REQUEST_LOG_ID, request->log_id);
     zn_proto_put_number(&out, REQUEST_GENERATION, request->generation);
     zn_proto_put_number(&out, REQUEST_AUTHORITY, request->authority);
+    zn_proto_put_number(&out, REQUEST_COUNTS_CRASHES, request->counts_crashes);
     return (size_t)(out.at - to);
 }
 
@@ -249,6 +251,7 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case FIXED64(REQUEST_LOG_ID): r->log_id = zn_proto_take_fixed64(in); break;
     case VARINT(REQUEST_GENERATION): r->generation = zn_proto_take_number(in); break;
     case VARINT(REQUEST_AUTHORITY): r->authority = take_at_most(in, ZMQNET_AUTHORITY_TIMER); break;
+    case VARINT(REQUEST_COUNTS_CRASHES): r->counts_crashes = zn_proto_take_number(in) != 0; break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }
@@ -295,7 +298,10 @@ enum {
     RESPONSE_RESULTS,
     RESPONSE_MAYBE_APPLIED,
     RESPONSE_HASH,
-    RESPONSE_FIELDS = RESPONSE_HASH,
+    RESPONSE_CRASHED,
+    RESPONSE_ALSO_CRASHED,
+    RESPONSE_RUNNING,
+    RESPONSE_FIELDS = RESPONSE_RUNNING,
 };
 
 static size_t sent_text_bytes(const struct zn_log_response *response)
@@ -336,6 +342,9 @@ size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *t
     zn_proto_put_bytes(&out, RESPONSE_RESULTS, response->results.data, response->results.bytes);
     zn_proto_put_fixed64(&out, RESPONSE_MAYBE_APPLIED, response->maybe_applied);
     zn_proto_put_fixed64(&out, RESPONSE_HASH, response->hash);
+    zn_proto_put_fixed64(&out, RESPONSE_CRASHED, response->crashed.processes[0]);
+    zn_proto_put_fixed64(&out, RESPONSE_ALSO_CRASHED, response->crashed.processes[1]);
+    zn_proto_put_number(&out, RESPONSE_RUNNING, response->is_running);
     return (size_t)(out.at - to);
 }
 
@@ -370,6 +379,9 @@ static void take_response_field(struct zn_span *in, struct zn_log_response *r)
     case BYTES(RESPONSE_RESULTS): take_bytes(in, &r->results.data, &r->results.bytes); break;
     case FIXED64(RESPONSE_MAYBE_APPLIED): r->maybe_applied = zn_proto_take_fixed64(in); break;
     case FIXED64(RESPONSE_HASH): r->hash = zn_proto_take_fixed64(in); break;
+    case FIXED64(RESPONSE_CRASHED): r->crashed.processes[0] = zn_proto_take_fixed64(in); break;
+    case FIXED64(RESPONSE_ALSO_CRASHED): r->crashed.processes[1] = zn_proto_take_fixed64(in); break;
+    case VARINT(RESPONSE_RUNNING): r->is_running = zn_proto_take_number(in) != 0; break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }

@@ -14,6 +14,7 @@
 #include "base/ranges.h"
 #include "base/scale.h"
 #include "mesh/wire/caller.h"
+#include "mesh/wire/exposure.h"
 #include "mesh/wire/limits.h"
 #include "zmqnet.h"
 
@@ -60,6 +61,9 @@ struct zn_log_request {
     const void *body;
     size_t body_bytes;
     enum zmqnet_authority authority;
+    /* APPEND, QUERY: the caller follows mesh/core/crashes.h, so it gets the call back after a
+     * crash. */
+    bool counts_crashes;
     /* The caller's id, if it differs from the id of the message. A retry sets only `seq`, to the
      * seq of the first try. A replica that forwards the request sets both `origin` and `seq`. */
     struct zmqnet_id id;
@@ -132,6 +136,10 @@ struct zn_log_response {
     /* BACKUP_CHUNK: the replica could not read its snapshot, and `text` says why. Another try at
      * the backup may succeed. */
     bool may_retry;
+    /* For a failed APPEND or QUERY: the processes that have crashed while they had the call, and
+     * whether this replica is still running the same query. */
+    struct zn_exposure crashed;
+    bool is_running;
 
     /* The results of a batch of APPENDs. `status` then applies to the appends that have no result
      * here. */
@@ -160,7 +168,7 @@ struct zn_log_response {
 };
 
 /* A buffer of this size holds any encoded request that has no body. */
-#define ZN_LOG_REQUEST_HEAD_BYTES 384
+#define ZN_LOG_REQUEST_HEAD_BYTES 400
 
 /* Sets the name of the log. `name` must be NULL, or at most ZN_NAME_MAX bytes long. */
 void zn_log_request_set_name(struct zn_log_request *request, const char *name);

@@ -248,7 +248,11 @@
     X(NUMBER, 86, key_lifetime_us, "key_lifetime_us", "log_key_lifetime_seconds",                  \
       "The lifetime of a new idempotency key.")                                                    \
     /* 0 while the idempotency keys have enough room. Otherwise a lifetime that would fit. */      \
-    X(NUMBER, 87, fitting_key_lifetime_us, "fitting_key_lifetime_us", NULL, NULL)
+    X(NUMBER, 87, fitting_key_lifetime_us, "fitting_key_lifetime_us", NULL, NULL)                  \
+    /* The kind and the name of the function that was running when the previous process ended, */  \
+    /* such as "command sell". It is "" if there was none, and after 24 hours. */                  \
+    X(NAMES, 88, crash_suspect, "crash_suspect", "log_crash_suspected",                            \
+      "1 if a function was running when the previous process of this replica ended.")
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -195,8 +195,12 @@ static int enter(struct zn_core *core, const char *name, uint32_t version, uint3
     struct zn_function *function = zn_release_find(&core->release, zn_slice_of(name));
     if (!function || function->kind == ZMQNET_FUNCTION_TASK)
         return 0;
+    const zmqnet_txn *txn = core->call.work.store.txn;
     if (core->call.authority != ZMQNET_AUTHORITY_TIMER)
         core->call.function = function;
+    if (core->call.authority != ZMQNET_AUTHORITY_TIMER && !txn->draft)
+        zn_running_begin(core->running, txn->may_write ? ZN_RUNNING_COMMAND : ZN_RUNNING_QUERY,
+                         function->name);
     bool is_ordinary = core->call.authority == ZMQNET_AUTHORITY_ORDINARY;
     /* Only the packages have an option that opens a periodic command to clients. */
     bool is_internal =
@@ -432,6 +436,7 @@ static struct result run_command(struct zn_core *core, const struct zmqnet_reque
     const void *reply = NULL;
     size_t reply_bytes = 0;
     int code = core->execute(request, txn, &reply, &reply_bytes, core->release.arg);
+    zn_running_end(core->running);
     struct result result = {code > ZMQNET_CODE_MAX ? 1 : code, {reply, reply ? reply_bytes : 0}};
     if (call->key_state == ZN_KEY_REPEAT || call->key_state == ZN_KEY_NO_ROOM) {
         result = answer_for_key(core);
@@ -519,6 +524,7 @@ static struct result fire(struct zn_core *core, const struct zmqnet_request *ste
     struct zmqnet_request request = *step;
     request.body = item.body.n > 0 ? item.body.at : NULL;
     request.body_bytes = item.body.n;
+    zn_running_begin(core->running, ZN_RUNNING_TIMER, call->function->name);
     struct result result = run_command(core, &request);
     if (txn->error != 0 && result.code <= 0) /* the log tells the scheduler why */
         return (struct result){txn->error, {0}};
@@ -687,6 +693,7 @@ int zn_core_query(struct zn_core *core, const struct zmqnet_query *query, uint64
     } else {
         uint64_t since_us = read_clock_us(core);
         result.code = core->query(query, reply, reply_bytes, core->release.arg);
+        zn_running_end(core->running);
         if (core->call.refusal != 0 && result.code == 0) { /* the program has ignored it */
             result.code = core->call.refusal;
             *reply_bytes = 0;

@@ -34,6 +34,7 @@
 
 #include "service/core/deploy.h"
 #include "service/core/keys.h"
+#include "service/core/running.h"
 
 /* The call that the program is running. */
 struct zn_core_call {
@@ -71,6 +72,7 @@ struct zn_core {
                  void *arg);    /* may be NULL */
     uint64_t (*clock_us)(void); /* a monotonic clock for the counters; may be NULL */
     struct zn_notes notes;      /* may stay zero */
+    struct zn_running *running; /* where to note the function that runs; may be NULL */
     unsigned char secret[16];   /* random, so that the ids of two cores differ */
     /* zn_stack_has_below() of os/thread.h; may be NULL */
     bool (*stack_has_below)(const void *frame, const void *data);

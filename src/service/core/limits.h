@@ -102,4 +102,7 @@ struct zn_core_limits {
         .migration_stall_us = 2 * ZN_MINUTE,                                                       \
     })
 
+/* How long a replica names the function that was running when its previous process ended. */
+constexpr uint64_t ZN_SUSPICION_US = 24 * ZN_HOUR;
+
 #endif

@@ -4,9 +4,11 @@
 #define ZN_SIM_KERNEL_MACHINE_H
 
 #include "base/units.h"
+#include "os/mapping.h"
 #include "sim/kernel/event.h"
 
 #define SIM_MACHINES_MAX 32
+#define SIM_MAPPED_FILES_MAX 8
 #define SIM_FIRST_ADDRESS 0x0a000001u
 #define SIM_EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
 
@@ -102,6 +104,10 @@ struct sim_machine {
     struct sim_hardware hardware;
     struct sim_faults faults;
     struct sim_disk *disk;
+    struct sim_mapped_file {
+        char path[128]; /* "": the entry is free */
+        char bytes[ZN_MAPPING_BYTES];
+    } mapped_files[SIM_MAPPED_FILES_MAX];
     uint64_t monotonic_offset_us;
     int64_t realtime_error_us;
     /* The lowest and the highest value that realtime_error_us has had so far. */

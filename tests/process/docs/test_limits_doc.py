@@ -13,6 +13,7 @@ SOURCES = [
     env.ROOT / "src/base/units.h",
     env.ROOT / "src/disk/files/bootstrap_record.h",
     env.ROOT / "src/mesh/curve/pair.h",
+    env.ROOT / "src/mesh/wire/exposure.h",
 ]
 LIMITS = "".join(path.read_text() for path in SOURCES)
 HEADER = "".join(
@@ -56,6 +57,7 @@ ROWS = {
     "lost attempts of an item in a row": "ZN_LOSSES_OF_CULPRIT",
     "running attempts of one task": "ZN_TASK_CONCURRENCY, ZN_TASK_CONCURRENCY_MAX",
     "running attempts of all tasks": "ZN_TASKS_RUNNING_MAX",
+    "services in one process that note their running function": "ZN_MAPPINGS_MAX",
     "errors of attempts beyond the size limit of the store": "ZN_CORE_RESERVE_BYTES B",
     "number of a migration": "ZN_DATA_VERSION_MAX",
     "name of a release": "ZN_RELEASE_ID_MAX B",
@@ -79,6 +81,10 @@ ROWS = {
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
     "results in client sessions": "ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX B",
     "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
+    "processes that crash while they have one call": "ZN_CRASHES_MAX",
+    "crashed processes that a node remembers": "ZN_CRASHED_PROCESSES_MAX",
+    "failed calls whose crashes count for a repeat": "ZN_REMEMBERED_EXPOSURES_MAX, ZN_EXPOSURE_KEEP_US s",
+    "calls that a client sends one at a time after a crash": "ZN_ISOLATED_CALLS_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "interval of scheduled backups": "ZN_BACKUPS_INTERVAL_S_MAX days",
     "scheduled backups that a replica keeps": "ZN_BACKUPS_KEEP_MAX",
@@ -218,6 +224,7 @@ UNTOLD = {
 def defined():
     """{name: text} of the numbers defined in the headers."""
     text = re.sub(r"/\*.*?\*/", "", HEADER + LIMITS.replace("\\\n", ""), flags=re.S)
+    text = re.sub(r"^constexpr \w+ (\w+) = (.*);", r"#define \1 \2", text, flags=re.M)
     return dict(re.findall(r"^[ ]*#define (ZN_\w+|ZMQNET_\w+)[ ]+(\S.*?)[ ]*$", text, re.M))
 
 
@@ -262,7 +269,7 @@ def test_the_table_lists_every_maximum():
     known = set(re.findall(r"ZN_\w+_MAX\b", " ".join(ROWS.values()))) | UNTOLD
     assert {
         name
-        for name in re.findall(r"^#define (ZN_\w+_MAX)\b", LIMITS, re.M)
+        for name in re.findall(r"^(?:#define|constexpr \w+) (ZN_\w+_MAX)\b", LIMITS, re.M)
         if not name.startswith("ZN_BENCH_")
     } == known
 

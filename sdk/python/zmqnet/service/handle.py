@@ -329,7 +329,8 @@ class Service[S](Handle[S]):
 
         It may skip results, but never goes back to an older result. Fetching the first result can
         fail in the same ways as call(). After that, the watch retries through any outage. It ends
-        when the watch or the service is closed."""
+        when the watch or the service is closed. It raises Unknown if two processes in a row have
+        crashed while they had the query."""
         return ServiceWatch(self.client, self._query(query, args, kwargs))
 
     def health(self, *, timeout: float | None = None) -> Health:

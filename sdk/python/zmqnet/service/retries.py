@@ -7,7 +7,7 @@ import queue
 from .. import _native as lib
 from .._threads import Mailbox
 from ..results import Error, Unknown
-from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS
+from ..watch import FINAL_CAUSES, IMPAIRMENTS, OUTAGES
 
 PAUSE_SECONDS = 0.05  # between two tries
 TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
@@ -20,7 +20,7 @@ def pause(seconds: float) -> None:
 
 def is_transient(error: Error, is_command: bool) -> bool:
     """Whether another try is safe, and may succeed."""
-    if error.receipt and error.receipt.why in WRONG_KEYS:
+    if error.receipt and error.receipt.why in FINAL_CAUSES:
         return False
     if isinstance(error, Unknown) and is_command:
         return bool(getattr(error.receipt, "retry_token", None))

@@ -147,8 +147,8 @@ static bool is_transient(const zmqnet_result *r)
 {
     switch (r->status) {
     case ZMQNET_ENEVERSENT: return zn_problem_kind_for(r->status, r->cause) != ZN_PROBLEM_SECURITY;
+    case ZMQNET_EUNKNOWN: return r->cause != ZMQNET_CAUSE_CRASHED;
     case ZMQNET_ENOLEADER:
-    case ZMQNET_EUNKNOWN:
     case ZMQNET_EFULL:
     case ZMQNET_ECONFLICT:
     case ZMQNET_ECLUSTER:

@@ -193,6 +193,12 @@ static int report_append(struct sender *s, const struct zn_log_response *respons
         zn_problem_set(
             &problem, ZN_PROBLEM_NEVER_SENT, "to see which replicas are up, run: zmqnet status",
             "%s: the message was not appended, because there was no answer in time", appended.via);
+    else if (s->receipt->cause == ZMQNET_CAUSE_CRASHED)
+        zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN,
+                       "the message may be what ended them, so find the cause before you repeat "
+                       "it: zmqnet status",
+                       "the message may or may not have been appended: %s",
+                       zmqnet_cause_text(s->receipt->cause));
     else if (!zn_log_is_done(response->status))
         zn_command_log_problem(&answer, appended.via, s->peers, &problem);
     else if (zn_error_is_abort(response->status))
@@ -250,6 +256,7 @@ static int append(struct sender *s, int number, struct zn_text body)
     if (rc == 0 && response.status == 0) {
         request.operation = ZN_LOG_APPEND;
         request.since = response.index;
+        request.counts_crashes = true;
         request.body = body.bytes;
         request.body_bytes = body.n;
         rc = ask_log(s, &request, end_us, &response);

@@ -32,6 +32,10 @@ FAKE(zn_node_wake, void)(zmqnet_node *node) { sem_post(&wakes); }
 FAKE(zn_node_is_stopping, bool)(zmqnet_node *node) { return false; }
 FAKE(zn_node_is_inherited, bool)(zmqnet_node *node) { return false; }
 FAKE(zn_node_rtt_us, uint32_t)(const zmqnet_node *node, int peer) { return 0; }
+FAKE(zn_node_process_of, uint64_t)(const zmqnet_node *node, int peer) { return 0; }
+FAKE(zn_node_presumes_crash, bool)(const zmqnet_node *node, uint64_t process) { return false; }
+FAKE(zn_node_recall_exposure, struct zn_exposure)
+(const zmqnet_node *node, uint64_t key) { return (struct zn_exposure){}; }
 FAKE(zn_node_message_max, size_t)(const zmqnet_node *node) { return ZMQNET_ENTRY_MAX; }
 FAKE(zn_node_signal_mask, const sigset_t *)(const zmqnet_node *node) { return NULL; }
 FAKE(zn_node_owner_bucket, uint32_t)(const zmqnet_node *node, uint64_t of) { return (uint32_t)of; }

@@ -63,7 +63,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 24);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 25);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
@@ -79,6 +79,31 @@ TEST(a_forwarded_request_names_its_log)
     theirs.log_id = 2;
     theirs.generation = 3;
     assert_request(&ours, &theirs, "08031801b1010200000000000000b80103");
+}
+
+TEST(crashes_are_counted_across_replicas)
+{
+    const struct zn_log_request request = {
+        .operation = ZN_LOG_QUERY, .timeout_ms = 1, .counts_crashes = true};
+    Zmqnet__Log__Request their_request = ZMQNET__LOG__REQUEST__INIT;
+    their_request.operation = ZMQNET__LOG__OPERATION__QUERY;
+    their_request.timeout_ms = 1;
+    their_request.counts_crashes = true;
+    assert_request(&request, &their_request, "08031801c80101");
+
+    const char *golden = "b9010100000000000000c1010200000000000000c80101";
+    struct zn_log_response ours = {.crashed = {{1, 2}}, .is_running = true};
+    Zmqnet__Log__Response theirs = ZMQNET__LOG__RESPONSE__INIT;
+    theirs.crashed = 1;
+    theirs.also_crashed = 2;
+    theirs.running = true;
+    uint8_t bytes[256];
+    assert_hex(bytes, zn_log_response_encode(&ours, bytes), golden);
+    size_t n = zmqnet__log__response__pack(&theirs, bytes);
+    assert_hex(bytes, n, golden);
+    assert_true(zn_log_response_decode(bytes, n, &ours));
+    assert_true(ours.crashed.processes[0] == 1 && ours.crashed.processes[1] == 2);
+    assert_true(ours.is_running);
 }
 
 TEST(a_request_carries_its_authority)
@@ -192,7 +217,7 @@ TEST(a_response_with_every_field)
     theirs.reply_hash = 17;
     theirs.reply = BYTES("r");
     theirs.expired = true;
-    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 22);
+    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 25);
 
     uint8_t bytes[256], again[256];
     struct zn_log_response decoded;

@@ -173,6 +173,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->backup_error, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->standing, ZN_NAME_MAX);
         want_text(v->logs[i]->standing_reason, ZN_SHARDS_MAX);
+        want_text(v->logs[i]->crash_suspect, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->migration_phase, ZN_NAME_MAX);
         functions_n += v->logs[i]->n_functions;
         for (size_t k = 0; k < v->logs[i]->n_functions; k++) {
@@ -377,6 +378,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->keys_bytes = s->keys_bytes;
     to->key_lifetime_us = s->key_lifetime_us;
     to->fitting_key_lifetime_us = s->fitting_key_lifetime_us;
+    to->crash_suspect = text(s->crash_suspect);
     to->n_functions = s->functions_n;
     to->functions = theirs.functions_at[to - theirs.logs];
     for (size_t i = 0; i < s->functions_n; i++)
@@ -795,6 +797,7 @@ static struct zmqnet_raft_status some_log(void)
         .keys_bytes = number(),
         .key_lifetime_us = number(),
         .fitting_key_lifetime_us = number(),
+        .crash_suspect = some_text(ZN_NAME_LIST_MAX),
         .functions_n = some_length(FUNCTIONS_MAX),
         .functions = ours.functions,
         .snapshot_failures = (uint32_t)number(),
