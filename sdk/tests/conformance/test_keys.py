@@ -106,3 +106,15 @@ def test_full_keys_refuse_only_new_keys_until_an_operator_shortens_them(mesh, dr
     wait_until(lambda: not stored(driver), 60, "the task is done")
     assert driver.raw("append", foreign) == their_reply and driver.query(NOTES_N) == count
     assert driver.operator("shorten_keys", lifetime=None) == DAY
+
+
+def test_a_refusal_with_400_reaches_a_task(mesh, driver):
+    """The package repeats such a call without the member `task`, which a leader of 0.5.0 refuses."""
+    mesh.edit_peers(lambda file: file.update(info={}, replicas=file["replicas"][:1]))
+    driver.open(service(tasks={"pay": {"attempts": 1}}), timeout=120, **ALPHA)
+    driver.command(task("pay", op.call_once("k", "ring", args(NOTE, op.refuse(400, "too late")))))
+    [item] = wait_until(lambda: stored(driver, "suspended"), 60, "the task is suspended")
+    assert "too late" in item["error"] and driver.query(NOTES_N) == 0
+    for task_id in 7, "x" * 256:
+        call = {"call": "command", "args": args(NOTE), "key": "other", "task": task_id}
+        assert code_of(driver.raw, "append", call) == 400
