@@ -259,4 +259,5 @@ def test_only_a_key_with_the_right_operate_is_an_operator(mesh, language, guarde
         refused = mesh.zmqnet("discard", "--key", mesh.key_of(key), "timer:rent")
         assert refused.code != 0 and "operate" in refused.err, refused
     operator = client(mesh, language, "client")
-    assert [operator.operator(name, **options) for name, options in calls.items()][2:] == [0, 0, 1]
+    results = [operator.operator(name, **options) for name, options in calls.items()]
+    assert results[2:] == [0, False, 0, 1]
