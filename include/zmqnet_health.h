@@ -52,6 +52,7 @@ enum zmqnet_verdict {
     X(LATEST_DATA_MISSING, 6, "latest_data_missing", UNAVAILABLE)                                  \
     X(NO_LEADER, 7, "no_leader", UNAVAILABLE)                                                      \
     X(NO_SPACE, 8, "no_space", UNAVAILABLE)                                                        \
+    X(DISPUTED, 59, "disputed", UNAVAILABLE)                                                       \
     X(MIGRATING, 49, "migrating", UNAVAILABLE)                                                     \
     X(NO_RELEASE, 50, "no_release", UNAVAILABLE)                                                   \
     X(NOT_SERVING, 9, "not_serving", UNAVAILABLE)                                                  \

@@ -411,7 +411,7 @@ struct zmqnet_raft_options {
     /* Called when this replica gains or loses leadership. May be NULL.
      * - A non-zero `term` means that this replica leads in that term, and has applied all entries
      *   of earlier terms.
-     * - A `term` of 0 means that the replica no longer leads, has diverged, or has stopped applying
+     * - A `term` of 0 means that the replica no longer leads, has an alarm, or has stopped applying
      *   entries, or that the log is closing or in conflict with an unrelated log.
      *
      * The two kinds of call alternate, starting with a non-zero term, and run in sequence with the
@@ -650,8 +650,8 @@ typedef struct zmqnet_result {
      *             contains an explanation
      * ENOLEADER   none of the replicas that were asked learned of a leader in time
      * ENOLOG      the replicas have no such log, or the log does not accept clients or queries
-     * EDIVERGED   the replica's state has diverged, or its replay did not reproduce the results
-     *             that it had recorded
+     * EDIVERGED   the replica's state has diverged or is disputed, or its replay did not reproduce
+     *             the results that it had recorded
      * ECONFLICT   another replica has an unrelated log of the same name
      * ECLUSTER    the machine is joining a managed cluster, is recovering, or is fenced
      * EAPPLY      the replica has stopped at an entry that it cannot apply, or its `query` returned

@@ -136,8 +136,8 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `the ${noun} was not run, because the machine is joining a cluster, is recovering, ` +
             `or has left its cluster. ${SEE_STATUS}`,
         EDIVERGED:
-            `the ${noun} was not run, because the replica's state of ${log} has diverged. ` +
-            SEE_STATUS,
+            `the ${noun} was not run, because the replica's state of ${log} has diverged, or ` +
+            `is disputed by another member. ${SEE_STATUS}`,
         EAPPLY:
             `the replica could not run the ${noun}, because its release does not fit the data, ` +
             "it has stopped applying entries, or a query failed there. " +

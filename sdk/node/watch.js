@@ -13,7 +13,7 @@ const HOLD_MS = 30000; // the timeout of each blocking query
 const RETRY_MS = 500;
 
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT", "ECLUSTER"];
-export const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
+const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
 const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT", "STRANGER"];
 /* Waiting does not cure a wrong key, and a call that was in two crashes may cause further ones. */
 const FINAL_CAUSES = [...WRONG_KEYS, "CRASHED"];

@@ -850,7 +850,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
 
 
 def test_a_dispute_fails_the_status_and_the_backup():
-    """Of two members, both stay ready and serve."""
+    """Of two members, neither serves."""
     program = """
 import sys, zmqnet
 class Named:
@@ -879,7 +879,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
             pipe.read()
         assert under_way.wait() == 1 and "is disputed" in under_way.err.text()
         assert mesh.zmqnet("status").code == 3
-        assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 0
+        assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 1
 
         (mesh.dir / "copy").write_text("zmqnetSN, a truncated backup")
         for args in (

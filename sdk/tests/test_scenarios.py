@@ -120,8 +120,8 @@ class Service:
 
 
 @contextlib.contextmanager
-def service_in(languages):
-    with Mesh(run=0) as mesh:
+def service_in(languages, count=3):
+    with Mesh(count, run=0) as mesh:
         service = Service(mesh, languages)
         yield service
         service.stop(*mesh.running())
@@ -269,6 +269,109 @@ def test_versions_that_differ_in_a_code_dispute_until_the_rollback():
         service.restart("charlie")
         service.run("wait", "--log", "-t", "60s")
         service.wait_answer("charlie", "read now", "0 2")
+
+
+def start_dispute(service):
+    """Alpha has the sum 1, and bravo the sum 2. No other member runs."""
+    service.start("alpha")
+    service.start("bravo", SKEW="1")
+    service.increment("alpha")
+    for name in ("alpha", "bravo"):
+        service.wait_printed(name, "^event diverged")
+
+
+def assert_refused(mesh, *args):
+    """A call that waited for its timeout would exceed the limit of the test."""
+    done = mesh.zmqnet(*args, "-t", "90s")
+    assert (done.code, done.out) == (1, ""), done
+    assert "earlier results" in done.err and "zmqnet status" in done.err, done
+
+
+def test_a_dispute_stops_all_answers_until_it_is_accepted():
+    with service_in(["python", "node"], 2) as service:
+        mesh = service.mesh
+        start_dispute(service)
+        service.stop("alpha")
+        service.start("alpha")
+        for name in mesh.names:
+            assert service.say(name, "read now") == "EDIVERGED"
+            assert service.say(name, "append increment") == "EDIVERGED"
+            assert_refused(mesh, "query", "-n", name, "now")
+        assert_refused(mesh, "send", "--ordered", "increment")
+        remedy = mesh.reports("disputed", needs_person=True)["remedy"]
+        assert mesh.zmqnet("status").code == 3
+        assert mesh.zmqnet("wait", "--log", "-t", "500ms").code != 0
+
+        entries = remedy.split()[-1]
+        assert "increment" in mesh.zmqnet("diff", entries).out
+        service.run("backup", "-n", "alpha", "trusted.copy")
+        service.run("diff", "--accept", entries)
+        service.run("wait", "--log", "-t", "60s")
+        assert service.say("alpha", "read now") == "0 1"
+
+
+@pytest.mark.parametrize("remedy", ["third member", "replace", "remove"])
+def test_a_witness_forwards_a_dispute_until_it_is_resolved(remedy):
+    with service_in(["c"]) as service:
+        mesh = service.mesh
+
+        def set_role(i, role):
+            mesh.edit_peers(lambda peers: peers["replicas"][i].update(log=role))
+
+        set_role(2, "witness")
+        service.start("charlie")
+        start_dispute(service)
+        assert service.say("charlie", "append increment") == "EDIVERGED"
+        assert_refused(mesh, "query", "-n", "charlie", "now")
+
+        if remedy == "third member":
+            set_role(2, "member")
+            service.run("reload")
+            mesh.reports("diverged", "bravo", remedy="replace")
+        elif remedy == "replace":
+            service.stop("bravo")
+            service.start("bravo", data_dir="empty", REPLACE="1")
+        else:
+            service.stop("bravo")
+            assert_refused(mesh, "send", "--ordered", "increment")
+            set_role(1, "none")
+            set_role(2, "none")  # a witness needs two members
+            mesh.zmqnet("reload")
+        service.wait_answer("alpha", "append increment", "0 done")
+        service.wait_answer("charlie", "read now", "0 2")
+
+
+@pytest.mark.parametrize("lost_in", ["wal", "snapshot", "reused term"])
+def test_a_majority_that_was_reverted_further_keeps_serving(lost_in):
+    with service_in(["c"]) as service:
+        mesh = service.mesh
+        increment_everywhere(service, NO_SNAPSHOT="1")
+        service.stop(*mesh.names)
+        for name in ("alpha", "bravo"):
+            shutil.copytree(mesh.dir / f"{name}.data", mesh.dir / f"{name}.image")
+        service.start(*mesh.names, NO_SNAPSHOT=str(int(lost_in != "snapshot")))
+        for _ in range(5):
+            service.increment("charlie")
+        lost_term = max(max(service.terms(name), default=0) for name in mesh.names)
+        service.stop(*mesh.names)
+
+        service.start("alpha", "bravo", data_dir="image")
+        while service.wait_leader()[1] <= lost_term and lost_in != "reused term":
+            service.stop("alpha", "bravo")
+            service.start("alpha", "bravo", data_dir="image")
+        for _ in range(8):
+            service.increment("alpha")
+        service.start("charlie")
+        # An additional election keeps the term from being reused, and charlie then follows.
+        if lost_in == "snapshot" or lost_term in service.terms("alpha") + service.terms("bravo"):
+            service.wait_printed("charlie", "^event diverged")
+            mesh.reports("diverged", "charlie", remedy="replace")
+            service.stop("charlie")
+            service.start("charlie", data_dir="empty", REPLACE="1")
+        service.wait_answer("charlie", "read now", "0 9")
+        service.run("wait", "--log", "-t", "60s")
+        for name in mesh.names:
+            assert not mesh.procs[name].out.matching("^event diverged")
 
 
 def back_up_and_restore(service):

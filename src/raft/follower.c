@@ -54,6 +54,7 @@ static uint64_t append_entries(struct zn_raft *r, const struct zn_raft_append_en
             assert(index > r->commit_index);
             assert(index > r->follower.match_index);
             zn_raft_log_truncate(&r->log, index);
+            zn_raft_note_overruled(r, index);
         }
         bool is_full = !zn_raft_has_room(r, &request->entries[i]) || lacks_memory(r);
         ZN_SOMETIMES(is_full, "a follower has no room for an entry");
@@ -87,7 +88,9 @@ void zn_raft_recv_append_entries(struct zn_raft *r, const struct zn_raft_append_
     uint64_t last_new = append_entries(r, request);
     zn_raft_refresh_configuration(r);
     f->match_index = zn_raft_max(f->match_index, last_new);
-    f->match_index = zn_raft_max(f->match_index, r->commit_index);
+    /* A leader may lack what was committed before this process began (recovery.c). */
+    if (r->commit_index > r->replayed_commit_index || r->commit_index <= request->leader_commit)
+        f->match_index = zn_raft_max(f->match_index, r->commit_index);
     assert(f->match_index <= r->log.last);
     /* A retransmission: the leader has missed the acknowledgement. It is repeated even if a
      * rejection is also due, because each retransmission may come with a rejected heartbeat. */

@@ -12,7 +12,7 @@
 struct zn_health_report {
     bool is_impaired;    /* leadership is never transferred to an impaired member */
     uint64_t backlog_us; /* the estimated time to apply all committed entries */
-    /* How much the member's program wants to lead. It differs from 0 only during an upgrade. */
+    /* How much the member wants to lead. It differs from 0 only in an upgrade or a dispute. */
     int32_t preference;
 };
 

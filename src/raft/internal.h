@@ -317,6 +317,10 @@ struct zn_raft {
     struct zn_raft_lease lease;
     struct zn_raft_recovery_state recovery;
 
+    struct zn_raft_overruled overruled;
+    uint64_t replayed_commit_index; /* the commit index after the replay of the WAL */
+    uint64_t proven_term;           /* the latest term whose leader has shown a commit of its own */
+
     struct zn_raft_refused refusals;
     uint64_t refusals_reported_us;
 
@@ -490,6 +494,12 @@ void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
 /* Handles a message that was addressed to another member id. If that id is higher than ours, this
  * replica may take a new id. */
 void zn_raft_misaddressed(struct zn_raft *r, uint64_t member_id);
+/* Notes that the leader replaces the uncommitted entry at `index`. */
+void zn_raft_note_overruled(struct zn_raft *r, uint64_t index);
+/* Call it for each message, with the verdict of zn_raft_validate(). Returns whether the message
+ * shows that a majority has lost entries which this replica has committed. */
+bool zn_raft_notice_abandonment(struct zn_raft *r, const struct zn_raft_message *m,
+                                enum zn_raft_refusal why);
 bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* witness.c */

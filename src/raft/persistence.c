@@ -179,6 +179,7 @@ int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record)
     replay_state(r, record);
     zn_raft_recovery_start(r);
     int rc = replay_entries(r, record);
+    r->replayed_commit_index = r->commit_index;
     /* A leader's snapshot may have reached the disk before the record with its term. */
     uint64_t last_term = zn_raft_log_last_term(&r->log);
     if (r->state.term < last_term) {

@@ -233,6 +233,8 @@ bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_me
     }
     int from = zn_raft_find_or_add(r, m->from);
     enum zn_raft_refusal why = zn_raft_validate(r, from, m);
+    if (zn_raft_notice_abandonment(r, m, why))
+        return false;
     if (why != ZN_RAFT_REFUSED_NOT) {
         r->refusals.count++;
         r->refusals.from = m->from;

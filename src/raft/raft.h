@@ -375,6 +375,16 @@ bool zn_raft_is_all_on_disk(const struct zn_raft *r);
  * do. Otherwise a witness regards a silent leader as normal. */
 void zn_raft_expect_removal(struct zn_raft *r);
 
+/* An entry of this replica in whose place the leader has another entry. */
+struct zn_raft_overruled {
+    uint64_t index; /* 0: there is none */
+    /* The entry was committed before this process began, so it stays, and the replica cannot follow
+     * the leader. That happens only if a majority has lost entries (recovery.c). */
+    bool is_committed;
+};
+/* Returns the earliest such entry since the last call. */
+[[nodiscard]] struct zn_raft_overruled zn_raft_take_overruled(struct zn_raft *r);
+
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
 uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 

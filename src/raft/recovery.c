@@ -13,6 +13,10 @@
  *
  * A replica that has lost promises or was removed takes a new member id. Nothing that it does under
  * that id can contradict its past.
+ *
+ * If a majority has stale directories, its replicas notice nothing, and elect a leader. A replica
+ * that starts later may then have entries that it once applied, and that this leader lacks. The
+ * driver is told, because the results of those entries no longer belong to the log.
  */
 #include "base/units.h"
 #include "raft/internal.h"
@@ -313,6 +317,52 @@ void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
     else
         maybe_finish(r);
 }
+
+/* ---- entries that a stale majority has lost ---- */
+
+void zn_raft_note_overruled(struct zn_raft *r, uint64_t index)
+{
+    if (r->overruled.index == 0 || index < r->overruled.index)
+        r->overruled.index = index;
+}
+
+/* Whether the message shows that its sender has committed an entry of its own term. */
+static bool shows_own_commit(const struct zn_raft_message *m)
+{
+    if (m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+        return m->install_snapshot.last_term == m->term;
+    const struct zn_raft_append_entries *request = &m->append_entries;
+    if (m->type != ZN_RAFT_MSG_APPEND_ENTRIES || request->leader_commit < request->prev_log_index)
+        return false;
+    uint64_t n = zn_raft_min(request->leader_commit - request->prev_log_index, request->entries_n);
+    return (n > 0 ? request->entries[n - 1].term : request->prev_log_term) == m->term;
+}
+
+/* An election proves too little. A replica with the lost entries may win one by its later term,
+ * but cannot commit, because the majority refuses its entries. */
+bool zn_raft_notice_abandonment(struct zn_raft *r, const struct zn_raft_message *m,
+                                enum zn_raft_refusal why)
+{
+    bool has_followed =
+        r->commit_index > r->replayed_commit_index || r->follower.match_index > r->commit_index;
+    if (has_followed || (why != ZN_RAFT_REFUSED_NOT && why != ZN_RAFT_REFUSED_CONTRADICTION))
+        return false;
+    if (shows_own_commit(m))
+        r->proven_term = zn_raft_max(r->proven_term, m->term);
+    if (why == ZN_RAFT_REFUSED_NOT || m->term != r->proven_term || r->commit_index == 0)
+        return false;
+    r->overruled = (struct zn_raft_overruled){.index = r->commit_index, .is_committed = true};
+    return true;
+}
+
+struct zn_raft_overruled zn_raft_take_overruled(struct zn_raft *r)
+{
+    const struct zn_raft_overruled overruled = r->overruled;
+    r->overruled = (struct zn_raft_overruled){};
+    return overruled;
+}
+
+/* ---- outgoing messages ---- */
 
 bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_message *m)
 {

@@ -225,6 +225,9 @@ static void restore(struct zn_raft *r, struct zn_raft_command *configuration)
     r->snapshot = r->incoming.snapshot;
     r->commit_index = r->snapshot.index;
     r->last_applied = r->snapshot.index;
+    if (r->log.last >= r->snapshot.index &&
+        !zn_raft_log_has(&r->log, r->snapshot.index, r->snapshot.term))
+        zn_raft_note_overruled(r, r->snapshot.index);
     zn_raft_log_restore(&r->log, r->snapshot.index, r->snapshot.term, configuration);
     zn_raft_refresh_configuration(r);
     /* A log that conflicted with the snapshot is gone. */

@@ -69,7 +69,9 @@ static bool contradicts(const struct zn_raft *r, uint64_t leader_term, uint64_t 
         fixed = zn_raft_max(fixed, r->follower.match_index);
     if (index > fixed)
         return term < zn_raft_log_term(&r->log, fixed);
-    return index >= r->log.base && term != zn_raft_log_term(&r->log, index);
+    if (index < r->log.base)
+        return term > zn_raft_log_term(&r->log, r->log.base);
+    return term != zn_raft_log_term(&r->log, index);
 }
 
 static enum zn_raft_refusal validate_append_entries(const struct zn_raft *r,

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { AUTHORITIES, AUTHORITY, SERVICE_RULES, checkOptions, ownOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, NeverSent, Refused, STATUS, Unknown, errorOf } from "../errors.js";
 import { explain, reword } from "../explain.js";
-import { IMPAIRMENTS, isOutage } from "../watch.js";
+import { isOutage } from "../watch.js";
 import { ABORTED, MALFORMED, NOT_YET } from "./executor.js";
 import { makeOperator } from "./operator.js";
 import { runningTask } from "./tasks.js";
@@ -14,7 +14,7 @@ const RETRY_MS = 50;
 
 /* ECLOSED may be that of a replica. */
 export const isTransient = (error) =>
-    isOutage(error) || [...IMPAIRMENTS, "ECLOSED"].includes(error.kind) || error.code === NOT_YET;
+    isOutage(error) || ["EAPPLY", "ECLOSED"].includes(error.kind) || error.code === NOT_YET;
 
 /* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
 async function persist(host, noun, body, { timeout, signal }, attempt, mayRetry = () => true) {

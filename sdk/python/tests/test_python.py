@@ -1326,7 +1326,8 @@ def test_a_disputed_state_gives_no_backup():
 wrong = Sum()
 with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, data_dir="b"):
     wrong.n = 100
-    until(lambda: alpha.append("1") and alpha.log_status().diverged_index)
+    alpha.append("1")
+    until(lambda: alpha.log_status().diverged_index)
     error = raised(alpha.backup, "copy")
 assert error.name == "EDIVERGED" and "that you trust" in str(error) and not os.path.exists("copy"), error
 """,

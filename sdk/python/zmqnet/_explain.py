@@ -156,8 +156,8 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"has left its cluster. {SEE_STATUS}"
         ),
         lib.EDIVERGED: (
-            f"the {noun} was not run, because the replica's state of {log} has diverged. "
-            f"{SEE_STATUS}"
+            f"the {noun} was not run, because the replica's state of {log} has diverged, or "
+            f"is disputed by another member. {SEE_STATUS}"
         ),
         lib.EAPPLY: (
             f"the replica could not run the {noun}, because its release does not fit the data, it "

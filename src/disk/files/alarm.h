@@ -31,12 +31,14 @@ static inline bool zn_mismatch_is_valid(const struct zn_mismatch *c)
 }
 
 struct zn_alarm {
-    /* The first entry that is known to differ from that of another replica; 0: none. */
+    /* The first entry whose result at this replica is in doubt; 0: none. */
     uint64_t index;
-    /* A majority contradicts this replica. One mismatch represents that majority. */
+    /* A majority contradicts this replica. One mismatch represents that majority. There is no
+     * mismatch if the majority has other entries, and not just other results. */
     bool is_diverged;
     /* Unless `is_diverged` is set, these are the mismatches with all members that contradict this
-     * replica, and it is unknown which side is right. */
+     * replica. A majority has confirmed this replica's side of each mismatch before `index`, or of
+     * all mismatches if `index` is 0. */
     uint32_t mismatches_n;
     struct zn_mismatch mismatches[ZN_RAFT_MEMBERS_MAX];
     struct zn_mismatch replay; /* a mismatch with ZN_OWN_RECORD, or all zero */

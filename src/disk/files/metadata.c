@@ -196,7 +196,7 @@ static bool is_in_range(const struct zn_metadata *m)
     if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
         alarm->cleared_index > ZN_RAFT_INDEX_MAX)
         return false;
-    if (alarm->index == 0 && (alarm->is_diverged || alarm->mismatches_n > 0))
+    if (alarm->index == 0 && alarm->is_diverged)
         return false;
     return m->moved_end <= ZN_FILE_NUMBER_MAX && m->wal_first <= ZN_FILE_NUMBER_MAX;
 }

@@ -118,6 +118,8 @@ static void report_divergence(struct zn_findings *f, const struct zn_survey_log 
         ZN_ADVISE(f, "zmqnet diff%s%s --accept %" PRIu64 "..%" PRIu64, option, log, all.first,
                   all.replayed_to);
     } else {
+        if (own->diverged && all.has_sound_state && shard[0] == '\0')
+            ZN_ADVISE(f, "If the other members are right, replace %s like a lost machine.", name);
         ZN_ADVISE(
             f,
             "Before you restart any more replicas, save the output of: zmqnet diff%s%s %" PRIu64

@@ -216,6 +216,31 @@ static void report_data_lost(struct zn_findings *f, const char *name)
                  "data that is still intact, if there is any.");
 }
 
+/* Returns whether it has reported that a dispute leaves no member to answer calls. */
+static bool check_dispute(struct zn_findings *f, const struct zn_survey_log *r,
+                          const struct census *c)
+{
+    uint64_t first = UINT64_MAX;
+    uint64_t last = 0;
+    ZN_SURVEY_EACH (r, name, own) {
+        if (own->diverged_index == 0 || own->diverged || own->ready)
+            continue;
+        first = own->diverged_index < first ? own->diverged_index : first;
+        last = own->diverged_index > last ? own->diverged_index : last;
+    }
+    if (last == 0 || c->ready_copies_n > 0)
+        return false;
+    ZN_FOUND(f, DISPUTED, "", true,
+             "Reads and writes have stopped, because the machines disagree about the data.");
+    ZN_ADVISE(f,
+              "Roll back a faulty release, or start any member that is down, so that a majority "
+              "can decide. Otherwise back up the member that you trust with `zmqnet backup -n NAME "
+              "FILE`, and %s. To compare the results, run: zmqnet diff%s%s %" PRIu64 "..%" PRIu64,
+              f->is_managed ? "continue with `zmqnet cluster recover FILE`" : "restore that backup",
+              r->log->name[0] ? " --log-name " : "", r->log->name, first, last);
+    return true;
+}
+
 /* Returns whether the log accepts writes, and otherwise reports the first reason that applies. */
 static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
                          const struct census *c)
@@ -251,7 +276,7 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
     } else if (c->full_n > 0 && c->working_n - c->full_n < majority) {
         report_no_space(f);
     } else {
-        return !zn_releases_check_writes(f, r) && !check_leader(f, r, c);
+        return !check_dispute(f, r, c) && !zn_releases_check_writes(f, r) && !check_leader(f, r, c);
     }
     return false;
 }

@@ -291,7 +291,7 @@ static bool put_fault(const struct zmqnet_raft_status *own, const char *name,
 }
 
 /* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
- * one. A disputed replica is ready, but may have the wrong state. */
+ * one. A disputed replica of 0.5.0 is ready, but may have the wrong state. */
 static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member member,
                         char why[ZN_SURVEY_TEXT_MAX])
 {

@@ -308,6 +308,8 @@ static int start_read(const struct incoming *in)
     int rc;
     if (request->operation == ZN_LOG_QUERY)
         rc = zn_reads_start_query(raft->calls, timeout_ms, on_read, query, charge);
+    else if (request->operation == ZN_LOG_READ_INDEX)
+        rc = zn_reads_start_for_backup(raft->calls, timeout_ms, on_read, query, charge);
     else
         rc = zn_reads_start(raft->calls, timeout_ms, on_read, query, ZN_COMPLETION_DIRECT, charge);
     if (rc == 0)
@@ -356,6 +358,14 @@ static int forward(const struct incoming *in)
 
 /* ---- operations ---- */
 
+/* The operator resolves a dispute with a backup of one side, which must have all entries. */
+static bool is_backup_during_dispute(const struct incoming *in)
+{
+    const struct zn_calls *calls = in->raft->calls;
+    return in->request.operation == ZN_LOG_READ_INDEX &&
+           zn_calls_refusal(calls) == ZMQNET_EDIVERGED && calls->view.backup_error == 0;
+}
+
 /* The operations that need a working log, and which another replica may serve as well. */
 static int serve_call(const struct incoming *in)
 {
@@ -365,6 +375,10 @@ static int serve_call(const struct incoming *in)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(raft->actor->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
+    if (is_backup_during_dispute(in))
+        return zn_group_summarize(raft->group).leader == ZN_NO_SLOT
+                   ? refuse(in, ZMQNET_ENOLEADER, nullptr)
+                   : start_read(in);
     if (zn_calls_refusal(raft->calls) != 0)
         return refuse(in, status_for_client(zn_calls_refusal(raft->calls)), NULL);
     if (!raft->calls->view.keeps_state)

@@ -32,6 +32,8 @@ struct forward {
     struct zn_tries tries;      /* `was_full` is about any refusal */
     bool is_shed;               /* shed as overload: no other member would take it */
     struct zn_exposure crashed; /* the processes that have crashed while they had a try */
+    /* The members that have refused with ZMQNET_EDIVERGED, which waiting does not end. */
+    struct zn_set diverged;
     uint8_t body[];
 };
 
@@ -165,8 +167,19 @@ static bool is_refused(const struct forward *forward)
     return refusal == ZMQNET_ECONFLICT || refusal == ZMQNET_ECLUSTER;
 }
 
+/* Whether each member that was asked in this round has refused because of its state. */
+static bool have_all_diverged(const struct forward *forward)
+{
+    const struct zn_set others = zn_set_minus(forward->asked, forward->diverged);
+    return !zn_set_is_empty(&forward->asked) && zn_set_is_empty(&others);
+}
+
 static void give_up(struct forward *forward)
 {
+    if (have_all_diverged(forward)) {
+        end(forward, (struct zn_log_response){.status = ZMQNET_EDIVERGED});
+        return;
+    }
     if (is_refused(forward)) {
         end(forward, (struct zn_log_response){.status = zn_calls_refusal(forward->calls)});
         return;
@@ -272,6 +285,8 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
     if (is_at_member(forward, lately_us) || ask_next_member(forward, now_us))
         return now_us + hedge_us(forward);
 
+    if (!is_held && have_all_diverged(forward))
+        return 0;
     /* All have been asked. A caller that can turn to another replica does so now. */
     if (!is_held && now_us >= forward->start_us + forward->request.leader_wait_ms * ZN_MS)
         return 0;
@@ -368,6 +383,8 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     }
     forward->tries.was_full |= response.status == ZMQNET_EFULL;
     forward->is_shed |= response.is_shed;
+    if (response.status == ZMQNET_EDIVERGED)
+        zn_set_add(&forward->diverged, attempt.slot);
     forward->next_us = 0;
     advance(forward, zn_node_now_us(node));
 }

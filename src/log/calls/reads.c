@@ -11,6 +11,8 @@
 
 #define UNCONFIRMED UINT64_MAX
 
+enum purpose { FOR_READER, FOR_QUERY, FOR_BACKUP };
+
 struct zn_read {
     struct zn_task task; /* first */
     struct zn_calls *calls;
@@ -18,7 +20,7 @@ struct zn_read {
     struct zn_read *next_in_run;
     atomic_bool is_claimed; /* by the loop or by the applier, whichever calls back */
     bool is_revoked;
-    bool is_query;
+    enum purpose purpose;
     enum zn_completion_kind kind;
     uint64_t read_id;    /* 0: it began without a Raft instance, and any later id will do */
     uint64_t read_index; /* or UNCONFIRMED */
@@ -55,7 +57,8 @@ static void open_read(struct zn_task *task)
 }
 
 static int start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
-                 void *arg, enum zn_completion_kind kind, struct zn_charge charge, bool is_query)
+                 void *arg, enum zn_completion_kind kind, struct zn_charge charge,
+                 enum purpose purpose)
 {
     assert(0 < timeout_ms && timeout_ms <= ZMQNET_TIMEOUT_MAX_MS);
     struct zn_read *read = malloc(sizeof *read);
@@ -66,7 +69,7 @@ static int start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader
         .calls = calls,
         .read_index = UNCONFIRMED,
         .deadline_us = zn_clock_us() + timeout_ms * ZN_MS,
-        .is_query = is_query,
+        .purpose = purpose,
         .kind = kind,
         .charge = charge,
         .callback = callback,
@@ -91,13 +94,19 @@ static int start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader
 int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge)
 {
-    return start(calls, timeout_ms, callback, arg, kind, charge, false);
+    return start(calls, timeout_ms, callback, arg, kind, charge, FOR_READER);
 }
 
 int zn_reads_start_query(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                          void *arg, struct zn_charge charge)
 {
-    return start(calls, timeout_ms, callback, arg, ZN_COMPLETION_DIRECT, charge, true);
+    return start(calls, timeout_ms, callback, arg, ZN_COMPLETION_DIRECT, charge, FOR_QUERY);
+}
+
+int zn_reads_start_for_backup(struct zn_calls *calls, uint32_t timeout_ms,
+                              zmqnet_raft_reader *callback, void *arg, struct zn_charge charge)
+{
+    return start(calls, timeout_ms, callback, arg, ZN_COMPLETION_DIRECT, charge, FOR_BACKUP);
 }
 
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index)
@@ -131,8 +140,9 @@ static int failure_of(const struct zn_calls *calls, const struct zn_read *read)
         return ZMQNET_ECLOSED;
     if (read->is_revoked)
         return ZMQNET_ESECURITY;
-    if (calls->view.state_error != 0)
-        return calls->view.state_error;
+    int error = read->purpose == FOR_BACKUP ? calls->view.backup_error : calls->view.state_error;
+    if (error != 0)
+        return error;
     if (read->deadline_us > calls->actor->now_us)
         return 0;
     /* With a read index, it has waited for this replica's own callbacks. */
@@ -198,7 +208,7 @@ bool zn_reads_is_success(const struct zn_read *first) { return first->status == 
 
 bool zn_reads_calls_query(const struct zn_read *first)
 {
-    return first->is_query && !atomic_load(&first->is_claimed);
+    return first->purpose == FOR_QUERY && !atomic_load(&first->is_claimed);
 }
 
 void zn_reads_complete_first(struct zn_read **chain)

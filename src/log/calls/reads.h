@@ -20,6 +20,10 @@ int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_read
  * `query` if the read succeeds. */
 int zn_reads_start_query(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                          void *arg, struct zn_charge charge);
+/* Like zn_reads_start() with ZN_COMPLETION_DIRECT, for a `callback` that learns only the applied
+ * index, which a backup must reach. */
+int zn_reads_start_for_backup(struct zn_calls *calls, uint32_t timeout_ms,
+                              zmqnet_raft_reader *callback, void *arg, struct zn_charge charge);
 /* Gives `read_index` to each read that has none yet, and whose id is at most `read_id`.
  * zn_calls_confirm_reads() calls it. */
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);

@@ -128,7 +128,8 @@ static void snapshot_loaded(struct zn_group *group, const struct zn_applier_run 
     if (!is_from_leader(group, &driver->snapshot))
         return;
     zn_logging_installed(group, &driver->snapshot);
-    zn_proposals_find_results(&group->calls, find_result, machine);
+    if (!zn_group_has_alarm(group))
+        zn_proposals_find_results(&group->calls, find_result, machine);
 }
 
 static void entries_applied(struct zn_group *group, const struct zn_applier_run *run)
@@ -271,7 +272,7 @@ static void plan_callbacks(struct zn_group *group, struct zn_run_plan *plan)
                       !zn_group_is_frozen(group);
     /* A retry of an old entry goes to the leader once the replay is checked. */
     plan->may_answer =
-        !zn_divergence_is_replaying(&group->divergence) && !zn_group_is_diverged(group);
+        !zn_divergence_is_replaying(&group->divergence) && !zn_group_has_alarm(group);
     plan->is_quick = group->admission_driver.queue.apply_ns <= ZN_APPLIER_BATCH_ENTRY_NS_MAX;
     /* With a tail, even an empty run is due, since the tail goes on after it. */
     plan->is_forced =

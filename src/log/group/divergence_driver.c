@@ -31,8 +31,25 @@ void zn_divergence_driver_init(struct zn_group *group)
     if (zn_divergence_init(&group->divergence, group->options.version, &metadata->alarm,
                            state_index))
         group->divergence_driver.is_unsaved = true;
+    group->divergence_driver.on_disk_index = on_disk_index;
     group->divergence.unproven.last = UINT64_MAX;
     zn_divergence_begin(&group->divergence, zn_rand_incarnation(), on_disk_index);
+}
+
+void zn_divergence_driver_follow_raft(struct zn_group *group)
+{
+    struct zn_divergence *divergence = &group->divergence;
+    const struct zn_raft_overruled overruled = zn_raft_take_overruled(group->raft);
+    if (overruled.index == 0)
+        return;
+    /* A damaged WAL may end with overwritten entries, which a state on disk has never applied. */
+    bool is_on_disk = overruled.index <= group->startup.loader.commit_index &&
+                      overruled.index <= group->divergence_driver.on_disk_index;
+    if (!overruled.is_committed)
+        zn_replay_check_truncate(&divergence->replay, &divergence->chain, overruled.index);
+    if (overruled.is_committed || is_on_disk)
+        zn_divergence_abandon(divergence, overruled.index);
+    zn_group_request_housekeeping(group);
 }
 
 /* ---- the operator ---- */
@@ -64,8 +81,8 @@ static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
             &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
             "entry %" PRIu64
             " returned a different result code here than at %.100s, where another version of the "
-            "program applied it. Roll back the newer version. To see the entry, run: %s %" PRIu64
-            "..%" PRIu64,
+            "program applied it. This replica serves no calls until you roll back the newer "
+            "version. To see the entry, run: %s %" PRIu64 "..%" PRIu64,
             alarm->index, *names ? names : "other members", diff_command(group).text, alarm->index,
             alarm->index);
         return;
@@ -73,8 +90,8 @@ static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
     zn_events_report_entry(
         &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
         "the state of this replica has differed from the state of %.100s since entry %" PRIu64
-        ", and no majority confirms either state. %s. To see the entry, run: %s %" PRIu64
-        "..%" PRIu64,
+        ", and no majority confirms either state. This replica serves no calls until the dispute "
+        "is resolved. %s. To see the entry, run: %s %" PRIu64 "..%" PRIu64,
         *names ? names : "other members", alarm->index, zn_advice_divergence(&group->options),
         diff_command(group).text, alarm->index, alarm->index);
 }
@@ -92,6 +109,28 @@ static void report_replay(struct zn_group *group, const struct zn_mismatch *repl
         "..%" PRIu64,
         replay->first_index, replay->last_index, zn_advice_replay(&group->options, can_replay),
         diff_command(group).text, replay->first_index, replay->last_index);
+}
+
+static void report_verdict(struct zn_group *group, const struct zn_alarm *alarm)
+{
+    if (alarm->mismatches_n == 0) {
+        zn_events_report_entry(
+            &group->actor, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
+            ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+            "the state of this replica contains entry %" PRIu64
+            ", but the majority has lost that entry, and has continued without it. The usual cause "
+            "is that machines were reverted to snapshots. Stop this replica, move its data aside, "
+            "and replace it like a lost machine",
+            alarm->index);
+        return;
+    }
+    zn_events_report_entry(
+        &group->actor, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
+        ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+        "the state of this replica has differed from the state of the majority since entry "
+        "%" PRIu64 ". %s. To see the entry, run: %s %" PRIu64 "..%" PRIu64,
+        alarm->index, zn_advice_divergence(&group->options), diff_command(group).text, alarm->index,
+        alarm->index);
 }
 
 static bool awaits_confirmation(struct zn_group *group)
@@ -125,15 +164,7 @@ static void report(struct zn_group *group)
     case ZN_DIVERGENCE_CONSISTENT: break;
     case ZN_DIVERGENCE_CONTRADICTED: report_replay(group, &alarm->replay); break;
     case ZN_DIVERGENCE_DISPUTED: report_dispute(group, alarm); break;
-    case ZN_DIVERGENCE_DIVERGED:
-        zn_events_report_entry(
-            &group->actor, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
-            ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
-            "the state of this replica has differed from the state of the majority since entry "
-            "%" PRIu64 ". %s. To see the entry, run: %s %" PRIu64 "..%" PRIu64,
-            alarm->index, zn_advice_divergence(&group->options), diff_command(group).text,
-            alarm->index, alarm->index);
-        break;
+    case ZN_DIVERGENCE_DIVERGED: report_verdict(group, alarm); break;
     }
     driver->reported = state;
 }

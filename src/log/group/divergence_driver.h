@@ -11,6 +11,8 @@ struct zn_group;
 void zn_divergence_driver_init(struct zn_group *group);
 /* Housekeeping: sends the checksum messages that are due, and saves and reports the alarm. */
 void zn_divergence_driver_tick(struct zn_group *group);
+/* Learns which entries the leader has overruled. Call it after each message and snapshot. */
+void zn_divergence_driver_follow_raft(struct zn_group *group);
 /* Handles the log store's completion ZN_LOGSTORE_ALARM_SAVED. */
 void zn_divergence_driver_saved(struct zn_group *group, const struct zn_logstore_completion *saved);
 

@@ -96,6 +96,7 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
         bool must_store_chunk = zn_raft_receive(group->raft, group->actor.now_us, &m);
         if (must_store_chunk)
             zn_snapshot_transfer_store_chunk(group, &m.install_snapshot, chunk);
+        zn_divergence_driver_follow_raft(group);
     }
     zn_entries_free(&entries);
     report_refused(group);
@@ -297,7 +298,11 @@ static void complete(struct zn_group *group, const struct zn_logstore_completion
     case ZN_LOGSTORE_CHUNK_WRITTEN:
         zn_snapshot_transfer_chunk_written(group, c->chunk_bytes);
         break;
-    case ZN_LOGSTORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
+    case ZN_LOGSTORE_SNAPSHOT_INSTALLED:
+        zn_snapshot_transfer_installed(group, c);
+        if (zn_group_is_running(group))
+            zn_divergence_driver_follow_raft(group);
+        break;
 
     case ZN_LOGSTORE_DAMAGED_FILE: zn_repair_begin(group, c); break;
     case ZN_LOGSTORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;

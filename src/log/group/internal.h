@@ -99,6 +99,7 @@ struct zn_raft_loader {
     /* The WAL's checksums are ignored for entries that the snapshot covers (`snapshot_index`), and
      * for entries that were excluded from comparisons when an alarm ended (`cleared_index`). */
     uint64_t snapshot_index, cleared_index;
+    uint64_t commit_index; /* the highest one in any record */
     /* The new Raft instance, until zn_startup_start_raft() gives it to the group. */
     struct zn_raft *raft;
     /* The result checksums found in the WAL, against which the replay is checked. They are given to
@@ -183,7 +184,8 @@ struct zn_membership_driver {
 };
 
 struct zn_divergence_driver {
-    bool is_saving; /* the log store is writing `to_save` */
+    uint64_t on_disk_index; /* the last entry of a state on disk when this process began, or 0 */
+    bool is_saving;         /* the log store is writing `to_save` */
     struct zn_alarm to_save;
     bool is_unsaved;                   /* `divergence.saved` has yet to reach the disk */
     uint64_t alarm_index;              /* the entry that the alarm was about in the last turn */
@@ -592,6 +594,27 @@ static inline bool zn_group_is_diverged(const struct zn_group *group)
            saved->replay.member_id != 0;
 }
 
+/* Returns whether this replica has any alarm, which includes a dispute. It then gives no result to
+ * any caller. The alarm counts for as long as in zn_group_is_diverged(). */
+static inline bool zn_group_has_alarm(const struct zn_group *group)
+{
+    return zn_alarm_index(&group->divergence.alarm) != 0 ||
+           zn_alarm_index(&group->divergence.saved) != 0;
+}
+
+static inline bool zn_group_is_disputed(const struct zn_group *group)
+{
+    return zn_group_has_alarm(group) && !zn_group_is_diverged(group);
+}
+
+/* Returns how much this replica wants to lead. A disputed member executes no transactions, so any
+ * other member that runs is a better leader. It is not impaired, because the remedies of a dispute
+ * pass leadership between its two sides, and remove either side. */
+static inline int32_t zn_group_preference(const struct zn_group *group)
+{
+    return zn_group_is_disputed(group) ? INT32_MIN + 1 : group->extension_state.preference;
+}
+
 /* Returns whether the replay of the WAL after startup has not been checked yet, or has contradicted
  * the results recorded in the WAL. A rollback to the earlier program would need the WAL, so the
  * snapshot policy is suspended meanwhile. */
@@ -607,9 +630,9 @@ static inline bool zn_group_is_frozen(const struct zn_group *group)
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
-/* Returns the error that explains why the state cannot serve callers, or 0 if it can. This is the
- * value of `state_error` in struct zn_calls_view. */
-static inline int zn_group_state_error(const struct zn_group *group)
+/* Returns the error that explains why this replica cannot confirm the index for a backup, or 0 if
+ * it can. This is the value of `backup_error` in struct zn_calls_view. */
+static inline int zn_group_backup_error(const struct zn_group *group)
 {
     if (zn_group_is_diverged(group))
         return ZMQNET_EDIVERGED;
@@ -620,6 +643,14 @@ static inline int zn_group_state_error(const struct zn_group *group)
     if (group->is_suspended)
         return ZMQNET_ECLUSTER;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
+}
+
+/* Returns the error that explains why the state cannot serve callers, or 0 if it can. This is the
+ * value of `state_error` in struct zn_calls_view. */
+static inline int zn_group_state_error(const struct zn_group *group)
+{
+    int error = zn_group_backup_error(group);
+    return error == 0 && zn_group_has_alarm(group) ? ZMQNET_EDIVERGED : error;
 }
 
 static inline enum zn_gate zn_group_snapshot_gate(const struct zn_group *group)

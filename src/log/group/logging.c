@@ -233,7 +233,7 @@ void zn_logging_converged(struct zn_group *group, uint64_t index, enum zn_alarm_
 {
     static const char *const causes[] = {
         [ZN_ALARM_END_PEERS_GONE] =
-            "the members that disagreed now agree, have diverged, or have left",
+            "the members that disagreed now agree, are outvoted, or have left",
         [ZN_ALARM_END_STATE_REPLACED] = "its state was replaced by the leader's state",
         [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
         [ZN_ALARM_END_CORRECTED] =

@@ -237,7 +237,7 @@ static void gather_facts(const struct zn_group *group, struct zn_membership_fact
     for (int slot = 0; slot < group->roster.n; slot++)
         facts->preference[slot] =
             zn_health_peer_report(&group->health, &group->roster, slot, facts->now_us).preference;
-    facts->preference[group->roster.self] = group->extension_state.preference;
+    facts->preference[group->roster.self] = zn_group_preference(group);
 }
 
 void zn_membership_driver_reconcile(struct zn_group *group)

@@ -37,6 +37,7 @@ static int begin_replay(const struct zn_metadata *metadata,
     discard(loader);
     loader->snapshot_index = snapshot->header.of.index;
     loader->cleared_index = metadata->alarm.cleared_index;
+    loader->commit_index = 0;
     const struct zn_raft_options options = {
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
@@ -63,6 +64,9 @@ static int begin_replay(const struct zn_metadata *metadata,
 static int replay_record(const struct zn_raft_record *record, void *arg)
 {
     struct zn_raft_loader *loader = arg;
+    if (record->commit_index > loader->commit_index)
+        loader->commit_index = record->commit_index;
+    zn_recorded_truncate(&loader->recorded, record->first_index);
     int rc = zn_recorded_add(&loader->recorded, &record->checksums, loader->snapshot_index,
                              loader->cleared_index);
     return rc != 0 ? rc : zn_raft_replay(loader->raft, record);
@@ -94,6 +98,8 @@ void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *fo
     zn_raft_data_lost(loader->raft, found->loss_epoch);
     group->raft = loader->raft;
     loader->raft = NULL;
+    /* A leader's snapshot may have replaced the entries, with no record after it. */
+    zn_recorded_truncate(&loader->recorded, zn_group_raft_status(group).last_index + 1);
     group->divergence.replay.recorded = loader->recorded;
     loader->recorded = (struct zn_recorded){0};
     group->applier.machine.group_id = startup->origin.group_id;

@@ -88,6 +88,7 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .is_stopping = group->shutdown.is_announced,
         .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
+        .is_disputed = zn_group_is_disputed(group),
         .is_in_conflict = group->bootstrap.is_in_conflict,
         .is_suspended = group->is_suspended,
         .cannot_apply = group->apply_driver.stopped_index != 0,
@@ -97,7 +98,7 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .is_left_behind =
             is_disk_failing && !zn_group_is_leader(group) && is_another_disk_ahead(group),
         .is_release_unready = group->actor.extension && !group->extension_state.is_ready,
-        .preference = group->extension_state.preference,
+        .preference = zn_group_preference(group),
     };
 }
 

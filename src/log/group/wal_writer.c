@@ -53,9 +53,19 @@ void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine)
         zn_logstore_ask_to_append(group->store);
 }
 
+/* The next record overwrites the only evidence that a state on disk contains lost entries (rule 9
+ * of divergence.h), so the alarm must be durable first. */
+static bool awaits_alarm(const struct zn_divergence *divergence)
+{
+    return divergence->alarm.is_diverged && divergence->alarm.mismatches_n == 0 &&
+           !divergence->saved.is_diverged;
+}
+
 void zn_group_gather_record(struct zn_group *group)
 {
     assert(zn_actor_is_in_loop(&group->actor));
+    if (awaits_alarm(&group->divergence))
+        return;
     struct zn_raft_record record;
     uint64_t bytes_max =
         ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_logstore_record_bytes_max(group->store);

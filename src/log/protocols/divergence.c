@@ -195,8 +195,10 @@ static void note_mismatch(struct zn_divergence_peer *peer, struct zn_mismatch fo
     bool is_new = known->member_id != found.member_id;
     peer->dispute_us = is_new ? dispute_us : min(peer->dispute_us, dispute_us);
     if (is_new || found.last_index < known->last_index ||
-        (found.last_index == known->last_index && found.first_index > known->first_index))
+        (found.last_index == known->last_index && found.first_index > known->first_index)) {
         peer->mismatch = found;
+        peer->is_outvoted = false;
+    }
 }
 
 /* Questions and verdicts wait for the bisection to end, so that they name a single entry. */
@@ -405,6 +407,18 @@ static void judge_by_records(struct zn_divergence *divergence, const struct zn_r
         mark(divergence, proof.last_index, proof);
 }
 
+void zn_divergence_abandon(struct zn_divergence *divergence, uint64_t index)
+{
+    if (divergence->alarm.is_diverged)
+        return;
+    ZN_SOMETIMES(true, "a state contains an entry that the log has lost");
+    divergence->alarm = (struct zn_alarm){
+        .index = index,
+        .is_diverged = true,
+        .cleared_index = divergence->alarm.cleared_index,
+    };
+}
+
 /* ---- DISPUTED: rule 4 ---- */
 
 /* Whether the disagreeing peer's mismatch no longer stands. Either it has replayed the entries with
@@ -437,13 +451,43 @@ static bool still_opposes(const struct zn_divergence *divergence, const struct z
            !peer->sender.is_diverged && !is_withdrawn(divergence, roster, peer);
 }
 
-static void add_disagreeing_peer(struct zn_alarm *alarm, const struct zn_mismatch *mismatch)
+/* Whether a majority has our result. As in rule 3, that decides nothing between versions. */
+static bool is_confirmed(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                         const struct zn_mismatch *mismatch)
 {
-    if (alarm->index == 0 || mismatch->last_index < alarm->index)
+    int agreeing_n = is_full_member(roster, roster->self);
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_divergence_peer *peer = &divergence->peers[slot];
+        const struct zn_chain_comparison *comparison = &peer->comparison;
+        if (peer->mismatch.member_id != 0)
+            continue; /* it has another state, even if it has the same result for this entry */
+        bool is_compared = !comparison->codes_only &&
+                           comparison->base_index < mismatch->first_index &&
+                           comparison->last_equal >= mismatch->last_index;
+        agreeing_n += may_testify(divergence, roster, slot) &&
+                      (is_compared || is_same(peer->checksum_report, own_side(mismatch)));
+    }
+    return !mismatch->codes_only && is_majority(roster, agreeing_n);
+}
+
+/* A restart loses the mismatches of the peers, but not those of the alarm. */
+static void restore_mismatch(struct zn_divergence_peer *peer, const struct zn_alarm *alarm,
+                             const struct zn_mismatch *mismatch, uint64_t now_us)
+{
+    note_mismatch(peer, *mismatch, now_us);
+    if (is_same(own_side(&peer->mismatch), own_side(mismatch)))
+        peer->is_outvoted |= alarm->index == 0 || mismatch->last_index < alarm->index;
+}
+
+static void add_disagreeing_peer(struct zn_alarm *alarm, const struct zn_divergence_peer *peer)
+{
+    const struct zn_mismatch *mismatch = &peer->mismatch;
+    if (!peer->is_outvoted && (alarm->index == 0 || mismatch->last_index < alarm->index))
         alarm->index = mismatch->last_index;
     assert(alarm->mismatches_n <
            ZN_RAFT_MEMBERS_MAX); /* disagreeing peers are in the configuration */
-    ZN_SOMETIMES(true, "a divergence is disputed");
+    ZN_SOMETIMES(!peer->is_outvoted, "a divergence is disputed");
+    ZN_SOMETIMES(peer->is_outvoted, "a majority outvotes a member that has no verdict");
     ZN_SOMETIMES(mismatch->codes_only, "two versions dispute a code");
     alarm->mismatches[alarm->mismatches_n++] = *mismatch;
 }
@@ -454,20 +498,29 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
     const struct zn_alarm *before = &divergence->alarm;
     /* Until the replay reaches the disputed entry, the configuration may be older than the dispute,
      * and lack the disagreeing peers. */
-    if (before->is_diverged || divergence->chain.last_index < before->index)
+    uint64_t disputed_index = before->index;
+    if (disputed_index == 0 && before->mismatches_n > 0)
+        disputed_index = before->mismatches[0].last_index;
+    if (before->is_diverged || divergence->chain.last_index < disputed_index)
         return;
     if (is_contradicted(divergence))
         return;
     struct zn_alarm alarm = {.cleared_index = before->cleared_index};
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
-        for (uint32_t i = 0; i < before->mismatches_n; i++) /* restore them after a restart */
+        for (uint32_t i = 0; i < before->mismatches_n; i++)
             if (before->mismatches[i].member_id == roster->replicas[slot].member.id)
-                note_mismatch(peer, before->mismatches[i], now_us);
+                restore_mismatch(peer, before, &before->mismatches[i], now_us);
         if (!still_opposes(divergence, roster, slot))
             peer->mismatch = (struct zn_mismatch){0};
-        else if (now_us >= peer->dispute_us)
-            add_disagreeing_peer(&alarm, &peer->mismatch);
+    }
+    for (int slot = 0; slot < roster->n; slot++) {
+        struct zn_divergence_peer *peer = &divergence->peers[slot];
+        if (peer->mismatch.member_id == 0)
+            continue;
+        peer->is_outvoted |= is_confirmed(divergence, roster, &peer->mismatch);
+        if (now_us >= peer->dispute_us)
+            add_disagreeing_peer(&alarm, peer);
     }
     if (before->index != 0 && alarm.index == 0)
         divergence->end = ZN_ALARM_END_PEERS_GONE;
@@ -735,13 +788,18 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
 
 /* ---- questions of the driver ---- */
 
+static bool has_mismatch(const struct zn_divergence *divergence, const struct zn_roster *roster,
+                         int slot)
+{
+    uint64_t member_id = divergence->peers[slot].mismatch.member_id;
+    return member_id != 0 && member_id == roster->replicas[slot].member.id;
+}
+
 static bool has_difference(const struct zn_divergence *divergence, const struct zn_roster *roster)
 {
-    for (int slot = 0; slot < roster->n; slot++) {
-        uint64_t member_id = divergence->peers[slot].mismatch.member_id;
-        if (member_id != 0 && member_id == roster->replicas[slot].member.id)
+    for (int slot = 0; slot < roster->n; slot++)
+        if (has_mismatch(divergence, roster, slot))
             return true;
-    }
     return zn_alarm_state(&divergence->alarm) != ZN_DIVERGENCE_CONSISTENT;
 }
 
@@ -756,7 +814,10 @@ bool zn_divergence_may_share(const struct zn_divergence *divergence, const struc
         return false;
     if (divergence->alarm.index != 0)
         return index < divergence->alarm.index;
-    return is_contradicted(divergence) || !has_difference(divergence, roster);
+    for (int slot = 0; slot < roster->n && !is_contradicted(divergence); slot++)
+        if (has_mismatch(divergence, roster, slot) && !divergence->peers[slot].is_outvoted)
+            return false;
+    return true;
 }
 
 bool zn_divergence_is_comparing(const struct zn_divergence *divergence,

@@ -27,6 +27,9 @@
  *   4. Otherwise a replica is DISPUTED when it has a disagreeing peer that is still not DIVERGED
  *      after a while. The dispute ends when each such peer is DIVERGED, has left the configuration
  *      (as it does when it gets a new data directory), or has been corrected (see is_withdrawn()).
+ *      It also ends when a majority confirms the replica's result, because one faulty member that
+ *      dies before its verdict must not stop the others. The replica then keeps the mismatch, and
+ *      tells that member when it returns. Only a CONSISTENT replica serves callers.
  *   5. DIVERGED and DISPUTED (the alarm) are durable before they are reported. Both end when the
  *      replica receives the state of another replica, or when the operator accepts the difference.
  *   6. A state that is DIVERGED, or that a member contradicts, is sent to no other replica. The
@@ -45,6 +48,8 @@
  *      everywhere would confirm itself. Result codes may change only to the codes of a member that
  *      is not CONTRADICTED, because an alarm about one reply must not let all replicas undo a
  *      refusal.
+ *   9. A replica is DIVERGED without any comparison if its state contains an entry that the log has
+ *      lost (raft/recovery.c). It then casts no doubt on the replicas that follow the log.
  */
 #ifndef ZN_LOG_PROTOCOLS_DIVERGENCE_H
 #define ZN_LOG_PROTOCOLS_DIVERGENCE_H
@@ -77,6 +82,7 @@ struct zn_divergence_peer {
      * either side ends. */
     struct zn_mismatch mismatch;
     uint64_t dispute_us;                       /* when the mismatch becomes a dispute */
+    bool is_outvoted;                          /* a majority confirms our side of the mismatch */
     struct zn_checksum_report checksum_report; /* from the peer's last response */
 
     bool is_request_due;
@@ -180,6 +186,9 @@ bool zn_divergence_owes_response(const struct zn_divergence *divergence,
 void zn_divergence_hurry(struct zn_divergence *divergence);
 /* Turns each mismatch into a dispute at once, so that it becomes durable. Call it before a stop. */
 void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster);
+
+/* Rule 9: the state contains the entry at `index`, which the log has lost. */
+void zn_divergence_abandon(struct zn_divergence *divergence, uint64_t index);
 
 /* Ends the alarm by rule 5. The entries applied so far are never compared again. */
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,

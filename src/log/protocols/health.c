@@ -98,7 +98,8 @@ static bool knows_leader(const struct zn_health *health, uint64_t now_us)
 static bool has_usable_state(const struct zn_health_facts *facts)
 {
     bool has_state = facts->role == ZMQNET_ROLE_MEMBER || facts->role == ZMQNET_ROLE_OBSERVER;
-    return has_state && !facts->is_stopped && !facts->is_diverged && !facts->cannot_apply;
+    return has_state && !facts->is_stopped && !facts->is_diverged && !facts->is_disputed &&
+           !facts->cannot_apply;
 }
 
 static bool reaches_majority(const struct zn_roster *roster)
@@ -130,6 +131,8 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
         return ZN_READY;
     if (facts->is_diverged)
         return ZN_UNREADY_DIVERGED;
+    if (facts->is_disputed)
+        return ZN_UNREADY_DISPUTED;
     if (facts->cannot_apply)
         return ZN_UNREADY_CANNOT_APPLY;
     if (facts->is_stuck)

@@ -71,6 +71,7 @@ struct zn_health_facts {
     bool is_stopped;       /* the log has stopped, or is about to */
     bool is_stopping;      /* a clean stop is announced; the log may still serve */
     bool is_diverged;      /* the state contradicts a majority, or the replica's own record */
+    bool is_disputed;      /* the state contradicts a member, and no majority has decided */
     bool is_suspended;     /* the machine is joining, recovering or fenced */
     bool is_in_conflict;   /* the log is in conflict with an unrelated log (identity.h) */
     bool is_replaying;     /* the results of the replay are not checked yet */
@@ -101,6 +102,7 @@ void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
     X(NO_MAJORITY, "it cannot reach a majority of the members")                                    \
     X(NO_ROLE, "it has not joined the log")                                                        \
     X(DIVERGED, "its state has diverged")                                                          \
+    X(DISPUTED, "its state is disputed")                                                           \
     X(CANNOT_APPLY, "it cannot apply an entry")                                                    \
     X(STUCK, "a callback has not returned")                                                        \
     X(NO_LEADER, "it does not know of a leader")                                                   \

@@ -59,13 +59,18 @@ static int append(struct zn_recorded *recorded, const struct zn_recorded_range *
     return 0;
 }
 
+void zn_recorded_truncate(struct zn_recorded *recorded, uint64_t index)
+{
+    while (recorded->n > 0 && zn_recorded_last_index(recorded) >= index)
+        recorded->n--;
+}
+
 int zn_recorded_add(struct zn_recorded *recorded, const struct zn_checksum_list *list,
                     uint64_t snapshot_index, uint64_t cleared_index)
 {
     if (list->n == 0)
         return 0;
-    while (zn_recorded_last_index(recorded) >= list->first_index)
-        recorded->n--;
+    zn_recorded_truncate(recorded, list->first_index);
     struct zn_recorded_range range = {.first_index = list->first_index, .version = list->version};
     for (uint32_t i = 0; i < list->n; i++) {
         range.last_index = list->last_index - (list->n - 1 - i);
@@ -171,6 +176,21 @@ struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
     if (chain->last_index == check->end.index)
         zn_recorded_free(&check->recorded);
     return zn_mismatch_is_valid(&found) ? found : (struct zn_mismatch){0};
+}
+
+void zn_replay_check_truncate(struct zn_replay_check *check, const struct zn_checksum_chain *chain,
+                              uint64_t index)
+{
+    if (zn_recorded_last_index(&check->recorded) < index)
+        return;
+    ZN_SOMETIMES(true, "a leader overwrites entries whose results are recorded");
+    zn_recorded_truncate(&check->recorded, index);
+    uint64_t end_index = zn_recorded_last_index(&check->recorded);
+    check->end.index = end_index > check->start.index ? end_index : check->start.index;
+    if (check->end.index > chain->last_index)
+        return;
+    check->end.index = chain->last_index;
+    zn_recorded_free(&check->recorded);
 }
 
 /* ---- writing the WAL ---- */

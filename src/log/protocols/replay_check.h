@@ -9,6 +9,8 @@
  *      another version of the program recorded them, only the result codes are compared.
  *   3. Entries that a state on disk already contains are not applied again. Their checksums are
  *      taken from the recorded ones.
+ *   4. A checksum ends with its entry. A leader overwrites an entry that has been applied only if a
+ *      majority has lost it, for example because all machines were reverted to snapshots.
  *
  * divergence.h says what follows from a mismatch.
  */
@@ -36,6 +38,8 @@ struct zn_recorded {
  * that begin among the cleared entries (struct zn_alarm). Returns 0 or ZMQNET_ENOMEM. */
 int zn_recorded_add(struct zn_recorded *recorded, const struct zn_checksum_list *list,
                     uint64_t snapshot_index, uint64_t cleared_index);
+/* Rule 4: drops the checksums of the entries from `index` on. */
+void zn_recorded_truncate(struct zn_recorded *recorded, uint64_t index);
 void zn_recorded_free(struct zn_recorded *recorded);
 
 static inline uint64_t zn_recorded_last_index(const struct zn_recorded *recorded)
@@ -67,6 +71,10 @@ void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_cha
  * checksums, or all zero if there is none. */
 struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
                                         struct zn_checksum_chain *chain, uint64_t checksum);
+
+/* Rule 4: ends the check before the entry at `index`, which the chain has not reached. */
+void zn_replay_check_truncate(struct zn_replay_check *check, const struct zn_checksum_chain *chain,
+                              uint64_t index);
 
 /* Returns whether any result is not recorded in the WAL yet. Entries that are not passed to the
  * program have no result. */

@@ -201,6 +201,8 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
     bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
     bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
     t->unfit_permanently |= never;
+    if (code == ZMQNET_CODE_TRY_ANOTHER && c->spec.is_lasting)
+        t->unfit_permanently |= c->spec.is_lasting(msg->deliveries);
     if (unfit)
         t->rerun++;
     c->ran |= unfit;

@@ -53,7 +53,8 @@ struct zn_long_poll {
     uint64_t unheld_us;
     struct zn_set asked; /* in this round */
     uint64_t backoff_us;
-    int failure; /* the last refusal */
+    int failure;            /* the last refusal */
+    struct zn_set diverged; /* the replicas that have refused with ZMQNET_EDIVERGED */
     struct zn_exposure exposure;
     uint64_t paused_until_us; /* 0: it has not paused for a crash */
 
@@ -114,11 +115,14 @@ static void end_with(struct zn_long_poll *poll, int status, enum zmqnet_cause ca
 /* Rule 1. */
 static void move_on(struct zn_long_poll *poll, int failure)
 {
+    if (failure == ZMQNET_EDIVERGED)
+        zn_set_add(&poll->diverged, poll->replica);
     leave_replica(poll);
     if (poll->is_held) {
         poll->is_held = false;
         poll->unheld_us = poll->node->now_us;
         poll->asked = (struct zn_set){0};
+        poll->diverged = (struct zn_set){0};
         poll->backoff_us = ZN_BACKOFF_FIRST_US;
     }
     /* A replica without any log says the least. */
@@ -285,15 +289,29 @@ static void ask(struct zn_long_poll *poll, int replica)
     zn_blob_drop(&body);
 }
 
+static bool is_meant(const struct zn_long_poll *poll, int replica)
+{
+    const zmqnet_node *node = poll->node;
+    if (!zn_set_is_empty(&poll->spec.replicas))
+        return zn_set_has(&poll->spec.replicas, replica);
+    if (node->self >= 0)
+        return replica == node->self;
+    return node->via < 0 || replica == node->via;
+}
+
 static bool may_ask(const struct zn_long_poll *poll, int replica)
 {
     const zmqnet_node *node = poll->node;
-    bool is_up = node->long_polls.connections[replica] != 0;
-    if (!zn_set_is_empty(&poll->spec.replicas))
-        return is_up && zn_set_has(&poll->spec.replicas, replica);
-    if (node->self >= 0)
-        return replica == node->self;
-    return is_up && (node->via < 0 || replica == node->via);
+    bool is_local = replica == node->self && zn_set_is_empty(&poll->spec.replicas);
+    return is_meant(poll, replica) && (is_local || node->long_polls.connections[replica] != 0);
+}
+
+static bool have_all_diverged(const struct zn_long_poll *poll)
+{
+    for (int replica = 0; replica < (int)poll->node->peers->n; replica++)
+        if (is_meant(poll, replica) && !zn_set_has(&poll->diverged, replica))
+            return false;
+    return !zn_set_is_empty(&poll->diverged);
 }
 
 /* Rule 4. Returns whether the poll is pausing. */
@@ -339,7 +357,8 @@ static void try_next(struct zn_long_poll *poll)
     enum zmqnet_cause rejection = zn_mesh_rejection(node->mesh);
     if (rejection != ZMQNET_CAUSE_NONE) {
         end_with(poll, ZMQNET_ENEVERSENT, rejection);
-    } else if (node->now_us >= poll->unheld_us + poll->spec.request.leader_wait_ms * ZN_MS) {
+    } else if (node->now_us >= poll->unheld_us + poll->spec.request.leader_wait_ms * ZN_MS ||
+               have_all_diverged(poll)) {
         end_with(poll, poll->failure, ZMQNET_CAUSE_NONE);
     } else {
         poll->asked = (struct zn_set){0};

@@ -211,8 +211,8 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
     else if (status == ZMQNET_EDIVERGED)
         zn_problem_set(
             problem, ZN_PROBLEM_FAILED,
-            "use another replica. To see the first entry that differs, run: zmqnet status",
-            "%s refuses requests, because its state differs from that of most members or from its "
+            "to see which replicas still serve, and how to repair the others, run: zmqnet status",
+            "%s refuses requests, because its state differs from that of other members or from its "
             "own earlier results",
             via);
     else if (status == ZMQNET_EAPPLY)

@@ -7,10 +7,10 @@ import queue
 from .. import _native as lib
 from .._threads import Mailbox
 from ..results import Error, Unknown
-from ..watch import FINAL_CAUSES, IMPAIRMENTS, OUTAGES
+from ..watch import FINAL_CAUSES, OUTAGES
 
 PAUSE_SECONDS = 0.05  # between two tries
-TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
+TRANSIENT = (*OUTAGES, lib.EAPPLY, lib.ECLOSED)
 
 
 def pause(seconds: float) -> None:

@@ -207,6 +207,26 @@ TEST(a_dispute_survives_restarts_and_ends_with_the_opponent)
     assert_states("?..");
 }
 
+TEST(a_majority_is_not_disputed_by_a_member_that_dies_before_its_verdict)
+{
+    dispute(5);
+    replicas[ALPHA].is_down = true;
+    restart(CHARLIE, 0);
+    apply(CHARLIE, 10);
+    run(10);
+    assert_states("?..");
+    assert_true(zn_divergence_may_share(&replicas[BRAVO].divergence, &replicas[BRAVO].roster, 10));
+
+    restart(BRAVO, 10);
+    restart(CHARLIE, 10);
+    run(10);
+    assert_states("?..");
+    restart(ALPHA, 10);
+    run(10);
+    assert_int_equal(zn_alarm_state(&replicas[BRAVO].divergence.saved), ZN_DIVERGENCE_CONSISTENT);
+    assert_int_not_equal(replicas[ALPHA].divergence.saved.index, 0);
+}
+
 TEST(a_member_that_applies_the_entry_later_settles_it)
 {
     dispute(5);
@@ -338,7 +358,9 @@ static void all_but_alpha_notice(void)
     for (int i = 0; i < N; i++)
         apply_wrongly(i, 10, 5, 5, i == ALPHA);
     run(10);
-    assert_states(".??");
+    assert_states("...");
+    for (int i = BRAVO; i <= CHARLIE; i++)
+        assert_int_equal(replicas[i].divergence.saved.mismatches_n, 1);
 }
 
 TEST(a_replica_that_restarts_before_it_notices_is_told)
@@ -355,6 +377,7 @@ TEST(unless_it_replays_the_entry_as_the_others_did)
     apply(ALPHA, 10);
     run(10);
     assert_states("...");
+    assert_int_equal(replicas[BRAVO].divergence.saved.mismatches_n, 0);
 }
 
 TEST(or_gets_another_state)
@@ -364,6 +387,7 @@ TEST(or_gets_another_state)
     zn_divergence_clear(&replicas[ALPHA].divergence, ++last_chain_id, ZN_ALARM_END_STATE_REPLACED);
     run(10);
     assert_states("...");
+    assert_int_equal(replicas[BRAVO].divergence.saved.mismatches_n, 0);
 }
 
 TEST(without_a_majority_a_new_state_of_the_opponent_proves_nothing)
