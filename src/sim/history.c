@@ -21,6 +21,7 @@ struct history {
     struct position *list; /* list[0] is position 1 */
     size_t length, capacity;
     uint64_t floor;
+    uint64_t answers_n;
     bool rewinding;
     struct sim_state restored; /* that the last backup must lead to */
 };
@@ -30,6 +31,8 @@ static struct history histories[SIM_LOGS_MAX];
 uint64_t sim_history_floor(unsigned log) { return histories[log].floor; }
 
 uint64_t sim_history_length(unsigned log) { return histories[log].length; }
+
+uint64_t sim_history_answers_n(unsigned log) { return histories[log].answers_n; }
 
 uint64_t sim_history_model(unsigned log, uint64_t length)
 {
@@ -45,6 +48,17 @@ void sim_history_rewind(unsigned log, uint64_t floor)
         floor > 0 ? histories[log].list[floor - 1].after : (struct sim_state){0};
 }
 
+void sim_history_revert(unsigned log, uint64_t length)
+{
+    struct history *history = &histories[log];
+    while (history->length > length) {
+        struct sim_append *append = history->list[--history->length].append;
+        append->position = 0;
+        append->is_lost = true;
+    }
+    history->floor = sim_min(history->floor, length);
+}
+
 static bool is_prefix(const struct history *history, const struct sim_state *state)
 {
     if (state->length == 0)
@@ -55,7 +69,7 @@ static bool is_prefix(const struct history *history, const struct sim_state *sta
     return state->hash == right->hash && state->index == right->index;
 }
 
-void sim_history_state(const struct sim_host_log *at, const struct sim_state *state)
+static void check_prefix(const struct sim_host_log *at, const struct sim_state *state)
 {
     struct history *history = &histories[at->number];
     if (!is_prefix(history, state))
@@ -69,6 +83,14 @@ void sim_history_state(const struct sim_host_log *at, const struct sim_state *st
     while (history->length > state->length)
         history->list[--history->length].append->position = 0;
     history->rewinding = false;
+}
+
+void sim_history_state(const struct sim_host_log *at, const struct sim_state *state)
+{
+    bool has_lost = at->has_later_image && !is_prefix(&histories[at->number], state);
+    at->host->logs[at->number].has_lost_appends = has_lost;
+    if (!has_lost)
+        check_prefix(at, state);
 }
 
 void sim_history_loaded(const struct sim_host_log *at, uint64_t index,
@@ -86,6 +108,9 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
 {
     struct history *history = &histories[at->number];
     uint64_t position = at->state.length;
+    at->host->logs[at->number].has_lost_appends |= at->has_later_image && append->is_lost;
+    if (at->has_lost_appends)
+        return;
     if (append->never)
         SIM_FAIL(NEVER, at->host, "applies call %" PRIu64 " after \"never applied\"", append->id);
     if (append->position != 0 && append->position < position) {
@@ -124,6 +149,8 @@ void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *
 {
     struct position *list = histories[at->number].list;
     uint64_t i = at->state.length - 1;
+    if (at->has_lost_appends)
+        return;
     list[i].time_us = entry->time_us;
     if (i > 0 && list[i - 1].after.log_id == entry->log_id &&
         entry->time_us < sim_min(list[i - 1].time_us, list[i - 1].reset_us))
@@ -145,7 +172,8 @@ void sim_history_reset_time(const struct sim_host_log *at, const struct zmqnet_e
 void sim_history_read(const struct sim_host_log *at, uint64_t floor, const struct sim_state *result)
 {
     struct history *history = &histories[at->number];
-    sim_history_state(at, result);
+    check_prefix(at, result);
+    history->answers_n++;
     if (result->length < floor)
         SIM_FAIL(LINEARIZABLE, at->host,
                  "log %u: a call sees %" PRIu64 " appends, but %" PRIu64

@@ -20,12 +20,15 @@ struct sim_append {
     uint64_t id;
     uint64_t floor;    /* the log's floor (defined above) when the append began */
     uint64_t position; /* position in the list, counted from 1, or 0 if not applied */
+    bool is_lost;      /* it was applied after the images to which the machines were reverted */
     bool never;        /* the client was told that the append will never be applied */
 };
 
 uint64_t sim_history_floor(unsigned log);
 /* Returns the length of the longest list that any replica has applied. */
 uint64_t sim_history_length(unsigned log);
+/* Returns how many results clients have received. */
+uint64_t sim_history_answers_n(unsigned log);
 /* Returns the number of the model (model.h) that describes a transactional log's records after
  * `length` appends. These appends must have been applied. */
 uint64_t sim_history_model(unsigned log, uint64_t length);
@@ -62,5 +65,9 @@ void sim_history_loaded(const struct sim_host_log *at, uint64_t index,
  * have stopped and a backup is about to be restored. The backup must contain at least the first
  * `floor` appends. The next state that the checker sees determines where the list continues. */
 void sim_history_rewind(unsigned log, uint64_t floor);
+/* Shortens the list to `length` appends, because the machines were reverted. Call this when all
+ * programs have stopped. A replica with a later image may hold the lost appends, but no client may
+ * see them. */
+void sim_history_revert(unsigned log, uint64_t length);
 
 #endif

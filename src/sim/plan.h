@@ -263,6 +263,9 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* subdirectory of the omitted log (amount=4). */                                              \
     X(OMIT_LOG, "omit-log", OPERATOR, 4)                                                           \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
+    /* All machines get old images back, of which the target's is the latest. With */              \
+    /* amount=1, the target stops cleanly before its image is taken. */                            \
+    X(REVERT_ALL, "revert-all", OPERATOR, 1)                                                       \
     /* `amount` times, a file becomes unreadable, or is truncated or deleted. */                   \
     X(LOSE_FILE, "lose-file", OPERATOR, 4)                                                         \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12) /* `amount` is the number of flips */                    \

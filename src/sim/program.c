@@ -129,6 +129,16 @@ void sim_program_check_state(const struct sim_host_log *log, const char *use)
         SIM_FAIL(UNFIT, log->host, "log %u: %s with the state of another log", log->number, use);
 }
 
+void sim_program_check_no_alarm(const struct sim_host_log *log, const char *use)
+{
+    if (!log->now.knows_alarm || !log->raft)
+        return;
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(log->raft, &status, sizeof status);
+    if (status.diverged_index != 0)
+        SIM_FAIL(DIVERGENCE, log->host, "log %u: %s during an alarm", log->number, use);
+}
+
 void sim_program_enter(struct sim_host_log *log, const char *callback)
 {
     bool is_in_loop = !zn_this_thread.worker;
@@ -263,6 +273,7 @@ int sim_program_answer(const struct zmqnet_query *query, const void **reply, siz
 {
     struct sim_host_log *log = arg;
     sim_program_enter(log, "query");
+    sim_program_check_no_alarm(log, "answers a query");
     if (!sim_world.plan->apply_in_loop)
         sim_program_take_time(log);
     if (log->is_diverged)

@@ -59,6 +59,9 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log);
 /* Fails the run if the library must not let the program use this state. `use` describes the use,
  * for the failure's text. */
 void sim_program_check_state(const struct sim_host_log *log, const char *use);
+/* Fails the run if the replica has reported an alarm that still lasts. Call this in a callback that
+ * gives a result to a caller. */
+void sim_program_check_no_alarm(const struct sim_host_log *log, const char *use);
 /* Checks that the named callback runs in the right thread, and clears the previous reply. Call this
  * at the start of each callback of the log, except the callbacks for snapshots. */
 void sim_program_enter(struct sim_host_log *log, const char *callback);

@@ -69,6 +69,9 @@ static bool is_meaningless_for_shards(const struct sim_step *step)
     /* A program opens a sharded log as a whole, and cannot leave out one shard. */
     if (step->action == SIM_DO_OMIT_LOG)
         return true;
+    /* The checks can rewind only one log. */
+    if (step->action == SIM_DO_REVERT_ALL)
+        return true;
     /* A shard has only full members. An observer or a witness would be a replica without a role. */
     return sim_action_has_role(step->action) && step->role != ZMQNET_ROLE_MEMBER &&
            step->role != ZMQNET_ROLE_NONE;
@@ -178,6 +181,9 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_RESTORE_ONE_LOG: return has_state && plan->logs > 1;
     case SIM_DO_OMIT_LOG:
         return is_replica && plan->logs > 1 && (step->amount < 2 || is_expendable);
+    case SIM_DO_REVERT_ALL: /* the checks can rewind only one log, and no records or backups */
+        return has_state && is_expendable && cluster->is_built_in && plan->logs == 1 &&
+               !plan->transactions && plan->backups_s == 0;
     case SIM_DO_LOSE_DISK:
     case SIM_DO_STALE_DISK:
     case SIM_DO_FLIP_BIT:

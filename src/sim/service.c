@@ -163,9 +163,12 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     struct sim_host *host = log->host;
     sim_program_enter(log, "on_event");
     sim_note(SIM_STORY, host->name, "reports: %s", event->text);
-    bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_world.may_differ;
+    bool is_false_divergence =
+        event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_world.may_differ && !log->has_later_image;
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
+    /* A shard's events come in no order with its callbacks. */
+    log->now.knows_alarm |= event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_is_sharded();
     if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
         note_stop(log, event);
     bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
@@ -278,6 +281,10 @@ static void poll_status(struct sim_host_log *log)
     log->now.reported_records_n = status.records;
     log->now.alarm =
         (struct sim_alarm){status.diverged_index, status.replay_diverged_to, status.diverged};
+    log->now.knows_alarm &= status.diverged_index != 0;
+    if (status.diverged_index != 0 && status.ready && log->host->listing.role != ZMQNET_ROLE_NONE &&
+        log->host->listing.role != ZMQNET_ROLE_WITNESS)
+        SIM_FAIL(READINESS, log->host, "log %u: is ready during an alarm", log->number);
     if (status.term != 0)
         log->now.polled_us = sim_now_us();
     check_space(log, &status);

@@ -102,7 +102,8 @@ static enum sim_action draw_action(struct zn_rand *r, enum sim_actor actor)
     for (;;) {
         enum sim_action action = below(r, sim_actions_n);
         bool is_for_shards = action >= SIM_DO_RESHUFFLE && action <= SIM_DO_HUNG_SHARDS;
-        if (sim_actions[action].actor == actor && !is_for_shards &&
+        bool is_for_plans = action == SIM_DO_REVERT_ALL; /* few random clusters allow it */
+        if (sim_actions[action].actor == actor && !is_for_shards && !is_for_plans &&
             !sim_action_is_rollout(action) && !sim_action_is_managed(action))
             return action;
     }

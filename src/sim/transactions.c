@@ -233,6 +233,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
 {
     struct sim_host_log *log = arg;
     sim_program_enter(log, "execute");
+    sim_program_check_no_alarm(log, "executes a request");
     sim_program_check_state(log, "executes a request");
     sim_program_check_version(log, request->version);
     sim_rollouts_check_code(log, txn, "executes a command");

@@ -341,6 +341,8 @@ static void appended(const zmqnet_result *result, void *arg)
         status != 0 && !is_at_outsider(call) && sim_availability_suffices(call->timeout_ms);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
+        if (call->kind == APPEND && !call->is_blocking)
+            sim_program_check_no_alarm(call->at, "answers an append");
         if (result->index != call->body->entry_index)
             SIM_FAIL(INTEGRITY, call->at->host, "entry %" PRIu64 " is acknowledged as %" PRIu64,
                      call->body->entry_index, result->index);
@@ -387,6 +389,7 @@ static void on_read(int status, void *arg)
         return;
     if (call->at->is_diverged)
         SIM_FAIL(DIVERGENCE, call->at->host, "reads from a state that has diverged");
+    sim_program_check_no_alarm(call->at, "reads");
     sim_program_check_state(call->at, "reads");
     if (sim_is_transactional())
         sim_transactions_check_reader(call->at, zmqnet_raft_txn(call->raft));

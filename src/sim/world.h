@@ -131,7 +131,10 @@ struct sim_host_log {
     /* The host opens this log with the option `restore`, even if it restores no other log. */
     bool restores;
     bool is_diverged; /* the library has reported a divergence that is not cured yet */
-    bool is_foreign;  /* the state on disk belongs to another log */
+    /* The disk is from after the images to which the other machines were reverted. */
+    bool has_later_image;
+    bool has_lost_appends; /* the state contains appends that only such a disk had */
+    bool is_foreign;       /* the state on disk belongs to another log */
     /* Index of the last loaded snapshot, which a state on disk must not be given again. */
     uint64_t loaded_index;
     struct sim_log_run {
@@ -155,6 +158,7 @@ struct sim_host_log {
         uint64_t reported_records_n; /* the number of records in the last polled status */
         struct sim_alarm alarm;      /* the divergence that the last polled status reported */
         uint64_t polled_us;          /* time of the last poll that found a Raft instance */
+        bool knows_alarm;            /* an event has reported an alarm that has not ended */
         bool has_loaded;             /* `load` has been called */
         bool is_wal_full, is_short_of_space; /* as the last polled status reported */
         /* When the WAL last started to wait at the reserve for compaction, or 0. */
@@ -253,6 +257,10 @@ struct sim_world {
     /* The `spoiled_index` of a diverged state that must not spread, or 0. The run fails if a
      * replica other than the recipe's target loads a snapshot of that state. */
     uint64_t banned_index;
+    /* How often images of all machines were taken, and how often they were put back. The checks of
+     * Raft then save and restore what they know. */
+    unsigned images_n, reverts_n;
+    uint64_t imaged_term; /* the term of log 0 in all of those images */
     uint32_t version_max; /* the highest version that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
     /* The number of extra entries that leaders have appended for large transactions. The check of

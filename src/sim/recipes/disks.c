@@ -6,8 +6,10 @@
 #include "base/units.h"
 #include "disk/driver/limits.h"
 #include "disk/files/limits.h"
+#include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
+#include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"
@@ -220,33 +222,137 @@ void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
     sim_nemesis_resume();
 }
 
+struct image {
+    struct sim_disk *disk;
+    struct sim_state states[SIM_LOGS_MAX];
+};
+
+static struct image take_image(const struct sim_host *host)
+{
+    struct image image = {.disk = sim_disk_new()};
+    sim_note(SIM_STORY, host->name, "has an image taken of its disk");
+    sim_directory_copy(image.disk, sim_disk_find(host->machine->disk, "/data"),
+                       sim_disk_find(image.disk, "/data"));
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        image.states[log] = host->logs[log].durable;
+    return image;
+}
+
+static void put_back(struct sim_host *host, const struct image *image)
+{
+    struct sim_disk *disk = host->machine->disk;
+    sim_deploy_empty_disk(host);
+    sim_note(SIM_STORY, host->name, "gets the image back");
+    sim_directory_copy(disk, sim_disk_find(image->disk, "/data"), sim_disk_find(disk, "/data"));
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        host->logs[log].durable = image->states[log];
+        host->logs[log].state = image->states[log];
+    }
+}
+
 /* The guide forbids it. But the others "notice that for certain if all of them run and are
  * connected, and the members have not changed since". Faults go on while the image gets old. */
 void sim_recipe_put_back_image(struct sim_host *host)
 {
-    struct sim_disk *disk = host->machine->disk;
-    struct sim_disk *image = sim_disk_new();
-    struct sim_inode *copy = sim_disk_find(image, "/data");
-    struct sim_state states[SIM_LOGS_MAX];
     if (sim_one_in(2))
         sim_service_stop(host);
-    sim_note(SIM_STORY, host->name, "has an image taken of its disk");
-    sim_directory_copy(image, sim_disk_find(disk, "/data"), copy);
-    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
-        states[log] = host->logs[log].durable;
+    const struct image image = take_image(host);
     sim_service_start(host);
     sim_sleep(sim_world.recipe.for_ms * ZN_MS);
 
     sim_wait_for_calm();
     sim_service_kill(host);
-    sim_deploy_empty_disk(host);
-    sim_note(SIM_STORY, host->name, "gets the image back");
-    sim_directory_copy(disk, copy, sim_disk_find(disk, "/data"));
-    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
-        host->logs[log].durable = states[log];
-        host->logs[log].state = states[log];
-    }
+    put_back(host, &image);
     sim_service_start(host);
     sim_command_wait();
+    sim_nemesis_resume();
+}
+
+static void apply_more(struct sim_host *host)
+{
+    uint64_t length = host->logs[0].state.length;
+    struct sim_wait wait = sim_wait_for(host);
+    while (host->logs[0].state.length <= length) {
+        host->now.burst = 1 + sim_random_below(4);
+        sim_sleep(SIM_SETTLE_US);
+        sim_keep_waiting(&wait, "applies no entry");
+    }
+}
+
+/* The others have continued without this replica's last entries. It follows them if it can, and
+ * otherwise asks to be replaced. Any alarm at another replica is a false alarm. */
+static void return_with_later_image(struct sim_host *host)
+{
+    struct sim_host_log *log = &host->logs[0];
+    sim_service_start(host);
+    if (sim_one_in(2)) {
+        sim_sleep(sim_random_below(SIM_SETTLE_US) >> sim_random_below(8));
+        sim_service_kill(host);
+        sim_service_start(host);
+    }
+    struct sim_wait wait = sim_wait_for(host);
+    sim_sleep(SIM_SETTLE_US);
+    while (!log->now.is_ready && !log->now.alarm.diverged)
+        sim_keep_waiting(&wait, "neither follows the reverted machines, nor has a verdict");
+    sim_history_state(log, &log->state);
+    if (log->now.alarm.diverged != log->has_lost_appends && !log->now.has_loaded)
+        SIM_FAIL(DIVERGENCE, host, "has the wrong verdict on its later image");
+    if (!log->now.alarm.diverged)
+        return;
+    sim_sleep(2 * SIM_SETTLE_US); /* in which a dispute would begin */
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    sim_service_start(host);
+}
+
+/* docs/guarantees.md: the writes after the earlier images are lost, but the log continues. */
+void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
+{
+    struct image images[SIM_REPLICAS_MAX];
+    sim_availability_set_load(SIM_LOAD_NO_APPENDS);
+    sim_wait_for_calm();
+    sim_sleep(SIM_MISTAKE_US); /* until open appends have ended */
+    uint64_t length = sim_history_length(0);
+    sim_world.imaged_term = sim_verdict_replica(&latest->logs[0])->term;
+    sim_world.images_n++;
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && host != latest)
+            images[host->number] = take_image(host);
+
+    apply_more(latest);
+    SIM_EACH_REPLICA (host)
+        if (host != latest)
+            sim_service_kill(host);
+    if (stops_cleanly)
+        sim_service_stop(latest);
+    else if (sim_world.plan->state_on_disk && !sim_one_in(4))
+        latest->logs[0].durable = latest->logs[0].state; /* the program has synced by itself */
+    images[latest->number] = take_image(latest);
+    SIM_EACH_HOST (host)
+        sim_service_kill(host);
+    /* The checks identify an entry by its index and its term, so no term may be used again. */
+    bool may_revert = sim_verdict_replica(&latest->logs[0])->term == sim_world.imaged_term;
+    if (may_revert) {
+        SIM_EACH_REPLICA (host)
+            if (host->listing.listed)
+                put_back(host, &images[host->number]);
+        latest->logs[0].has_later_image = true;
+        sim_history_revert(0, length);
+        sim_world.reverts_n++;
+    }
+
+    SIM_EACH_HOST (host)
+        if (host->listing.listed && host != latest)
+            sim_service_start(host);
+    struct sim_host *member = sim_other_log_member(latest);
+    struct sim_wait wait = sim_wait_for(member);
+    sim_sleep(SIM_SETTLE_US); /* until its status is that of the new process */
+    while (!member->logs[0].now.is_ready)
+        sim_keep_waiting(&wait, "is not ready after all machines were reverted");
+    if (sim_one_in(2))
+        apply_more(member);
+    return_with_later_image(latest);
+    sim_command_wait();
+    latest->logs[0].has_later_image = false;
     sim_nemesis_resume();
 }

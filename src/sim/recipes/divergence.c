@@ -4,6 +4,7 @@
 #include "sim/availability.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
+#include "sim/history.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"
 #include "sim/recipes/recipes.h"
@@ -33,6 +34,17 @@ static void check_that_alarm_lasts(struct sim_host *host)
     sim_service_start(host);
     if (sim_command_status(host, &leads).diverged_index == 0 && !host->logs[0].now.has_loaded)
         SIM_FAIL(DIVERGENCE, host, "has no alarm after a restart");
+}
+
+/* Two members dispute, and no other replica has a state. */
+static void check_that_nobody_answers(struct sim_host *host)
+{
+    wait_for_alarm(sim_other_log_member(host), false);
+    sim_sleep(SIM_MISTAKE_US); /* until earlier answers have arrived */
+    uint64_t answers_n = sim_history_answers_n(0);
+    sim_sleep(SIM_SETTLE_US);
+    if (sim_history_answers_n(0) != answers_n)
+        SIM_FAIL(DIVERGENCE, host, "is disputed, and a caller gets an answer");
 }
 
 /* The diverged replica is the only one that can lead, and a member needs its snapshot. */
@@ -105,6 +117,8 @@ void sim_recipe_diverge(struct sim_host *host)
     if (!is_marked && sim_command_gets_backup(host))
         SIM_FAIL(DIVERGENCE, host, "is disputed, and gives a backup without being named");
     check_that_alarm_lasts(host);
+    if (!is_marked && sim_count_role(ZMQNET_ROLE_OBSERVER) == 0)
+        check_that_nobody_answers(host);
     if (is_marked)
         tempt_to_spread(host);
     else if (host->listing.role == ZMQNET_ROLE_MEMBER)
@@ -155,6 +169,18 @@ static void crash_before_record(struct sim_host *host)
     sim_service_start(host);
 }
 
+/* A member that dies before its verdict must not keep the majority from serving. */
+static void die_before_verdict(struct sim_host *host, const struct sim_host *opponent)
+{
+    sim_service_kill(host);
+    SIM_EACH_REPLICA (other)
+        other->refuses_until_us = 0;
+    struct sim_wait wait = sim_wait_for(opponent);
+    for (bool leads; sim_command_status(opponent, &leads).diverged_index != 0;)
+        sim_keep_waiting(&wait, "stays disputed, although a majority has its result");
+    sim_service_start(host);
+}
+
 /* One entry of an idle log is applied wrongly. At most one other member applies it then; the
  * rest store it, and apply it right after a restart. */
 void sim_recipe_outvote(struct sim_host *host)
@@ -188,6 +214,8 @@ void sim_recipe_outvote(struct sim_host *host)
             crash_before_record(host);
         if (sim_one_in(2))
             sim_restart(opponent);
+        if (sim_one_in(2))
+            die_before_verdict(host, opponent);
     }
     SIM_EACH_REPLICA (other)
         other->refuses_until_us = 0;

@@ -74,6 +74,25 @@ void sim_raft_checker_close(struct sim_raft_checker *checker)
     free(checker->promises.at);
 }
 
+static void copy_table(struct sim_raft_checker *checker, struct sim_raft_table *to,
+                       const struct sim_raft_table *from, size_t bytes)
+{
+    to->n = 0;
+    for (size_t i = 0; i < from->n; i++)
+        memcpy(add_row(checker, to, bytes), (const char *)from->at + i * bytes, bytes);
+}
+
+void sim_raft_checker_copy(struct sim_raft_checker *to, const struct sim_raft_checker *from)
+{
+    to->reallocate = from->reallocate;
+    to->commit_index = from->commit_index;
+    copy_table(to, &to->indexes, &from->indexes, sizeof(struct index));
+    copy_table(to, &to->entries, &from->entries, sizeof(struct entry));
+    copy_table(to, &to->terms, &from->terms, sizeof(struct term));
+    copy_table(to, &to->rounds, &from->rounds, sizeof(struct round));
+    copy_table(to, &to->promises, &from->promises, sizeof(struct promise));
+}
+
 static struct index *index_at(struct sim_raft_checker *checker, uint64_t index)
 {
     while (checker->indexes.n <= index)

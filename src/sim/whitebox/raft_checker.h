@@ -123,5 +123,7 @@ void sim_raft_note_persisted(struct sim_raft_replica *replica);
 
 /* Releases the checker's tables with free(). */
 void sim_raft_checker_close(struct sim_raft_checker *checker);
+/* Makes `to` know exactly what `from` knows. */
+void sim_raft_checker_copy(struct sim_raft_checker *to, const struct sim_raft_checker *from);
 
 #endif

@@ -32,6 +32,8 @@
 #define TIME_AHEAD_US ZN_SECOND /* docs/guides/time.md: the most that a fast leader can add */
 #define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
 
+constexpr uint64_t LOST_LOG_ID = UINT64_MAX; /* see checker_for() */
+
 /* A restore begins another log, with another id. */
 struct known_log {
     struct known_log *next;
@@ -181,7 +183,7 @@ static void conclude(struct watched *watched)
         .last_index = r->log.last,
     };
     const char *failure = watched->replica.checker->failure;
-    if (*failure)
+    if (*failure && watched->replica.checker != checker_of(LOST_LOG_ID))
         SIM_FAIL(RAFT, watched->at->host, "log %u: %s", watched->at->number, failure);
 }
 
@@ -376,8 +378,35 @@ static void check_one_log(const struct sim_host_log *at)
     *log_id = group_of(at)->startup.origin.group_id;
 }
 
+/* What the checker knew when the images of the machines were taken. */
+static struct {
+    struct sim_raft_checker checker;
+    unsigned images_n, reverts_n;
+} image;
+
+static void follow_images(void)
+{
+    if (image.images_n != sim_world.images_n)
+        sim_raft_checker_copy(&image.checker, checker_of(sim_world.log_ids[0]));
+    if (image.reverts_n != sim_world.reverts_n)
+        sim_raft_checker_copy(checker_of(sim_world.log_ids[0]), &image.checker);
+    image.images_n = sim_world.images_n;
+    image.reverts_n = sim_world.reverts_n;
+}
+
+/* A replica that starts with a committed entry which the log has lost contradicts Raft's invariants
+ * from the start. It gets a checker of its own, whose verdict does not count. */
+static struct sim_raft_checker *checker_for(const struct sim_host_log *at, const struct zn_raft *r)
+{
+    uint64_t lost_after = image.checker.commit_index;
+    bool has_lost_commit = at->has_later_image && r->commit_index > lost_after &&
+                           zn_raft_log_term(&r->log, r->commit_index) <= sim_world.imaged_term;
+    return checker_of(has_lost_commit ? LOST_LOG_ID : group_of(at)->startup.origin.group_id);
+}
+
 static struct watched *watch(const struct zn_raft *r)
 {
+    follow_images();
     const struct sim_host *host = sim_this_host();
     struct watched *of_host = all_watched[host->number];
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
@@ -394,7 +423,7 @@ static struct watched *watch(const struct zn_raft *r)
     of_host[at->number] = (struct watched){
         .at = at,
         .process = host->now.process,
-        .replica.checker = checker_of(group_of(at)->startup.origin.group_id),
+        .replica.checker = checker_for(at, r),
         .replica.raft = r,
         .replica.has_state_on_disk = group_of(at)->options.sync != NULL,
         .replica.clock_offset_us = host->machine->monotonic_offset_us,
