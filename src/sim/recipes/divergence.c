@@ -155,16 +155,23 @@ static void cure_when_outvoted(struct sim_host *host)
     sim_nemesis_resume();
 }
 
-/* A state on disk that has an entry without a record loses all earlier checksums. */
+/* A state on disk that has an entry without a record loses all earlier checksums. A
+ * disputed replica accepts no append, so that entry must come just before the alarm. */
 static void crash_before_record(struct sim_host *host)
 {
     struct sim_host_log *log = &host->logs[0];
-    uint64_t index = log->state.index;
-    host->now.burst = 1;
-    for (uint64_t us = 0; us < SIM_SETTLE_US && log->state.index == index; us += ZN_MS)
-        sim_sleep(ZN_MS);
+    const struct sim_plan *plan = sim_world.plan;
+    /* No member could decide a dispute about an entry that both sides have compacted. */
+    bool may_append = plan->state_on_disk && plan->log_entries == 0 && plan->snapshot_entries == 0;
+    struct sim_wait wait = sim_wait_for(host);
+    for (bool leads; sim_command_status(host, &leads).diverged_index == 0;) {
+        if (sim_is_overdue(&wait))
+            SIM_FAIL(LIVENESS, host, "has another state, and no verdict");
+        host->now.burst = may_append;
+        sim_sleep(200 * ZN_MS);
+    }
     sim_service_kill(host);
-    if (sim_world.plan->state_on_disk)
+    if (plan->state_on_disk)
         log->durable = log->state;
     sim_service_start(host);
 }
@@ -207,11 +214,12 @@ void sim_recipe_outvote(struct sim_host *host)
         sim_keep_waiting(&wait, "applies no entry");
     }
     if (opponent) {
-        wait_for_alarm(host, false);
-        if (sim_one_in(2))
+        if (sim_one_in(2)) {
+            wait_for_alarm(host, false);
             sim_restart(host);
-        else
+        } else {
             crash_before_record(host);
+        }
         if (sim_one_in(2))
             sim_restart(opponent);
         if (sim_one_in(2))
