@@ -51,6 +51,7 @@ ROWS = {
     "name of a function": "ZN_FUNCTION_NAME_MAX B",
     "functions of a service": "ZMQNET_FUNCTIONS_MAX",
     "key of a timer, or an idempotency key": "ZN_WORK_KEY_MAX B",
+    "running tasks that hold a key which contains no task id, in C": "ZN_KEY_CANDIDATES_MAX",
     "body of a timer or a task": "ZN_WORK_BODY_MAX B",
     "characters in the error of an attempt": "ZN_WORK_ERROR_MAX",
     "failed attempts of an item": "ZN_WORK_ATTEMPTS, ZN_WORK_ATTEMPTS_MAX",
