@@ -98,7 +98,8 @@ static void end(struct zn_long_poll *poll, const struct zn_log_response *respons
     bool is_settled = is_answered || cause == ZMQNET_CAUSE_CRASHED;
     if (!is_answered)
         told.crashed = zn_crashes_among(poll->node->mesh, &poll->exposure);
-    if (cause != ZMQNET_CAUSE_INTERRUPTED)
+    /* A poll that no replica has received must not prolong the exposure that has held it back. */
+    if (cause != ZMQNET_CAUSE_INTERRUPTED && told.status != ZMQNET_ENEVERSENT)
         zn_crashes_remember(poll->node->mesh, poll->spec.repeat_key,
                             is_settled ? (struct zn_exposure){} : poll->exposure);
     free_poll(poll); /* first: the callback may ask again */
@@ -306,6 +307,14 @@ static bool may_ask(const struct zn_long_poll *poll, int replica)
     return is_meant(poll, replica) && (is_local || node->long_polls.connections[replica] != 0);
 }
 
+/* A replica's own poll shares its key with the poll that forwards it, and only that one exposes
+ * other processes. */
+static bool is_admitted(const struct zn_long_poll *poll, int replica)
+{
+    const zmqnet_node *node = poll->node;
+    return replica == node->self || zn_crashes_admit(node->mesh, poll->exposure, replica);
+}
+
 static bool have_all_diverged(const struct zn_long_poll *poll)
 {
     for (int replica = 0; replica < (int)poll->node->peers->n; replica++)
@@ -344,7 +353,7 @@ static void try_next(struct zn_long_poll *poll)
     uint64_t first = preferred != 0 ? preferred - 1 : node->incarnation >> 16;
     struct zn_set candidates = {0};
     for (int replica = 0; replica < (int)node->peers->n; replica++)
-        if (may_ask(poll, replica) && zn_crashes_admit(node->mesh, poll->exposure, replica))
+        if (may_ask(poll, replica) && is_admitted(poll, replica))
             zn_set_add(&candidates, replica);
     int replica = zn_tries_next_replica(candidates, poll->asked, (int)(first % node->peers->n));
     if (replica >= 0) {
