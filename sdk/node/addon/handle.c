@@ -90,7 +90,7 @@ static void stop_during_work(struct handle *handle)
             zn_service_driver_detach(log->driver);
     handle->is_closed = true;
     /* Even if a job is closing the library, the node exists, because that job waits for the log. */
-    zn_node_forgo_stop_snapshot(handle->node); /* which would wait for this very callback */
+    zn_node_abandon(handle->node); /* a snapshot would wait for this very callback */
     zmqnet_stop(handle->node, 0);
 }
 

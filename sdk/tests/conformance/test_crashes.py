@@ -92,6 +92,17 @@ def test_a_call_ends_at_most_two_processes(mesh, language, kind, names):
 
 
 @pytest.mark.limit(180)
+@pytest.mark.parametrize("language", ["node"])
+@pytest.mark.parametrize("names", [NAMES[:1], NAMES], ids=len)
+def test_an_exit_in_a_command_counts_as_a_crash(mesh, language, names):
+    """Node.js stops the replica's threads when it exits, which must not look like a clean stop."""
+    supervisor = Supervisor(mesh, language, names)
+    with pytest.raises(CallError, match=STOPPED):
+        supervisor.command(op.exit())
+    supervisor.assert_two_deaths()
+
+
+@pytest.mark.limit(180)
 @pytest.mark.parametrize("language", ["python"])
 def test_a_watch_that_hangs_does_not_reach_a_third_replica(mesh, language):
     """A replica is stuck, and sends its watches away, long before the watchdog ends it."""

@@ -156,8 +156,9 @@ uint64_t zn_node_memory_bytes(const zmqnet_node *node);
 void zn_node_set_scale(zmqnet_node *node, struct zn_scale scale);
 /* Returns options.stop_snapshot_ms in microseconds; 0 means no snapshot. Any thread. */
 uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node);
-/* A stop that begins after this call takes no snapshots. Any thread. */
-void zn_node_forgo_stop_snapshot(zmqnet_node *node);
+/* Makes the node's stop look like a crash: it takes no snapshots, and announces nothing, so
+ * callers count it against their calls (mesh/core/crashes.h). Any thread. */
+void zn_node_abandon(zmqnet_node *node);
 /* Returns the smoothed round-trip time to a peer, or 0 if it is unknown. */
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer);
 /* Returns whether messages are queued on this connection. If so, a short message would overtake the

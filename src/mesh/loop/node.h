@@ -121,6 +121,7 @@ struct zmqnet_node {
     struct zn_scale scale;
     size_t message_max;
     _Atomic uint64_t stop_snapshot_us;
+    atomic_bool is_abandoned; /* see zn_node_abandon() */
     /* A copy of the options given to zmqnet_open(). Use only the callbacks and their arguments,
      * because the strings may have been freed. */
     struct zmqnet_options options;

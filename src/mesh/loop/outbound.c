@@ -137,6 +137,8 @@ static void send_action(zmqnet_node *node, struct zn_action *a)
     size_t n = 1;
     if (a->same) /* was sent together with the action before */
         return;
+    if (atomic_load_explicit(&node->is_abandoned, memory_order_relaxed))
+        return;
     while (a + n < end && a[n].same)
         n++;
     if (n > 1)

@@ -25,7 +25,7 @@ uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n)
     struct zn_post *post = &node->post;
     zn_connection to = peer < 0 ? 0 : zn_mesh_post_to(node->mesh, peer);
     uint8_t *out;
-    if (to == 0 || !zn_transport_can_post(node->transport, to))
+    if (to == 0 || !zn_transport_can_post(node->transport, to) || node->is_abandoned)
         return NULL;
     assert(!post->body); /* the previous message was ended */
     post->to = to;
@@ -57,7 +57,11 @@ size_t zn_node_message_max(const zmqnet_node *node) { return node->message_max; 
 
 uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node) { return node->stop_snapshot_us; }
 
-void zn_node_forgo_stop_snapshot(zmqnet_node *node) { node->stop_snapshot_us = 0; }
+void zn_node_abandon(zmqnet_node *node)
+{
+    node->stop_snapshot_us = 0;
+    node->is_abandoned = true;
+}
 
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer)
 {

@@ -219,6 +219,7 @@ function interpreter(state, variables, program = undefined, task = undefined) {
         until_interrupted: () => until("", task.signal).catch(() => {}),
         hang: (path) => until(path),
         die: () => process.kill(process.pid, "SIGKILL"),
+        exit: () => process.exit(1),
     };
 
     /* These evaluate their operands by themselves. */

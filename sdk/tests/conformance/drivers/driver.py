@@ -322,6 +322,7 @@ class Interpreter:
             "until_interrupted": until_interrupted,
             "hang": until_in_spite_of_interruptions,
             "die": lambda: os.kill(os.getpid(), signal.SIGKILL),
+            "exit": lambda: os._exit(1),
         }
 
     def evaluate(self, expression):
