@@ -90,7 +90,7 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
                                : zn_error_set_for_path(diag, ZMQNET_ESYSTEM, backup.text, ": %s",
                                                        strerror(errno));
     options->restore = cluster->recovery_dir.text;
-    options->replace = options->restore_as_copy = false;
+    options->replace = false;
     return 0;
 }
 

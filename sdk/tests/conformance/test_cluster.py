@@ -626,6 +626,16 @@ def test_a_backup_of_a_restored_log_is_listed_with_a_recent_time(machines, mesh)
     assert times["restored.backup"] > "2020"
 
 
+def test_a_staging_machine_that_recovers_from_a_backup_is_a_paused_copy(machines):
+    alpha = machines.open("alpha")
+    assert add(alpha, "tea") == 1 and alpha.ask("backup", path="production.backup")
+    staging = machines.open("bravo", environment={"ZMQNET_RESTORE_AS_COPY": "1"})
+    assert staging.operator("resume") is False
+    for _ in "the first copy", "a refresh":
+        staging.cluster("recover", backup="production.backup", timeout=120)
+        assert staging.query(KEYS) == ["tea"] and staging.operator("resume") is True
+
+
 def test_backups_that_cannot_be_listed_are_an_error(machines, mesh):
     alpha = machines.open("alpha")
     assert alpha.operator("backups") == []
