@@ -282,6 +282,9 @@ def test_a_query_fails_instead_of_rounding_or_comparing_text(bank):
         "SELECT 1 FROM _fields WHERE value < 1e30",
         "SELECT 1 FROM accounts WHERE _key = 9223372036854775809",
         "SELECT json_extract(_json, '$.inside.id') FROM accounts",
+        "SELECT _key % 10 FROM accounts",
+        "SELECT 1 & max(a._key) FROM accounts a",
+        "SELECT CAST(_key AS INTEGER) FROM accounts",
     ]:
         with pytest.raises(zmqnet.Error, match="more than 15 digits"):
             pytest.fail(f"{query} returns {rows(bank, query)}")

@@ -212,6 +212,15 @@ static bool is_computed(struct expression e)
     return is(e.first - 1, ARITHMETIC) || is(e.last + 1, ARITHMETIC);
 }
 
+/* Whether SQLite would convert the value to an integer, which it clamps to 64 bits. */
+static bool is_clamped(struct expression e)
+{
+    static const char operators[] = "% & | << >> ~";
+    const bool is_cast = is(e.first - 1, "(") && is(e.first - 2, "CAST") && is(e.last + 1, "AS");
+    return is(e.first - 1, operators) || is(e.last + 1, operators) ||
+           (is_cast && is(e.last + 2, "INT INTEGER BIGINT INT8 UNSIGNED"));
+}
+
 /* ---- comparisons ---- */
 
 struct comparison {
@@ -374,6 +383,8 @@ static enum verdict step(struct zn_uses *uses, struct expression *e)
         e->last = e->last[2].partner ?: e->last + 2;
         return may_select_long(uses, e->last) ? VERDICT_PASSED_ON : VERDICT_RIGHT;
     }
+    if (is_clamped(*e))
+        return VERDICT_WRONG;
     if (is_computed(*e) || is(e->first - 1, "AS") || is(e->last + 1, "ISNULL NOTNULL LIKE GLOB"))
         return VERDICT_RIGHT;
     const struct comparison comparison = comparison_of(*e);
@@ -437,11 +448,15 @@ bool zn_uses_check(struct zn_uses *uses)
     if (!follow_names(uses, &e)) {
         const char *start = e.first->text.at - is_quoted(e.first);
         ptrdiff_t n = e.last->text.at + e.last->text.n + is_quoted(e.last) - start;
-        zn_export_fail(uses->x, ZN_PROBLEM_USAGE,
-                       "compare or sort the column itself, or add 0 to the expression to round it",
-                       "the query would compare %.*s as text, because it has numbers with more "
-                       "than %d digits",
-                       (int)(n < shown_max ? n : shown_max), start, ZN_DOUBLE_DIGITS);
+        zn_export_fail(
+            uses->x, ZN_PROBLEM_USAGE,
+            is_clamped(e) ? "compute this in your program, or add 0 to the expression if "
+                            "the whole part of each value fits into 64 bits"
+                          : "compare or sort the column itself, or add 0 to the "
+                            "expression to round it",
+            "the query would %s %.*s %s, because it has numbers with more than %d digits",
+            is_clamped(e) ? "cut" : "compare", (int)(n < shown_max ? n : shown_max), start,
+            is_clamped(e) ? "to 64 bits" : "as text", ZN_DOUBLE_DIGITS);
     }
     for (const struct zn_token *t = uses->tokens; t < uses->tokens + uses->tokens_n; t++)
         if (is_rounded_literal(t))
