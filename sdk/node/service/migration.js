@@ -17,7 +17,7 @@ import { Names } from "./names.js";
 import { checkKeySize, checkValueSize, encodeKey } from "./rows.js";
 import { isTable } from "./schema.js";
 import { Mismatch, at, findRoundedInteger, halfPair, hasHalfPair, rawMember } from "./values.js";
-import { checkFunction, readStored, show } from "./values.js";
+import { Unassignable, checkFunction, readStored, show } from "./values.js";
 import { writeArguments, writeResult, writeStored } from "./values.js";
 
 const WRITES_PER_RELEASE = 64; // so that replaced records take at most 64 MiB
@@ -67,19 +67,6 @@ function isTrue(result) {
     if (typeof result?.then === "function") result.then(undefined, () => {});
     else if (!isIterator(result)) return Boolean(result);
     throw new TypeError("the test has returned a promise or an iterator, but it cannot wait");
-}
-
-function refuseAssignment(_target, name) {
-    throw new TypeError(
-        `an assignment to ${String(name)} would store nothing. Use set(key, value)`,
-    );
-}
-
-/* Makes `fields.total = 1` fail. Outside of strict mode, a frozen object would ignore it. */
-class Unassignable {
-    static {
-        Object.setPrototypeOf(this.prototype, new Proxy({}, { set: refuseAssignment }));
-    }
 }
 
 /* Reads and writes the JSON of one field or table, by the rules of the language that created it. */

@@ -10,7 +10,7 @@ import { types } from "node:util";
 import { Refused } from "../errors.js";
 import { encodePart, endOf, kindOf } from "./layout.js";
 import { MISSING } from "./rows.js";
-import { Mismatch, at, checkFunction, describe, isPlainObject } from "./values.js";
+import { Mismatch, Unassignable, at, checkFunction, describe, isPlainObject } from "./values.js";
 
 const BAD_CURSOR = 400;
 
@@ -227,11 +227,12 @@ class Range extends View {
 }
 
 /* What a Table and an Index have in common. */
-class Sorted {
+class Sorted extends Unassignable {
     #rows;
     #index; // an IndexType, or undefined
 
     constructor(rows, index) {
+        super();
         this.#rows = rows;
         this.#index = index;
     }

@@ -438,3 +438,16 @@ export function validateStrictly(schema, value) {
         throw new UnknownField("does not exist in this release").at(dropped[0]);
     return parsed;
 }
+
+function refuseAssignment(_target, name) {
+    throw new TypeError(
+        `an assignment to ${String(name)} would store nothing. Use set(key, value)`,
+    );
+}
+
+/* Makes `fields.total = 1` fail. Outside of strict mode, a frozen object would ignore it. */
+export class Unassignable {
+    static {
+        Object.setPrototypeOf(this.prototype, new Proxy({}, { set: refuseAssignment }));
+    }
+}

@@ -155,3 +155,8 @@ test("a search has the helpers of an iterator, and can be read again", () => {
     const kept = look(box, (s) => s.t.values().map(({ n }) => n));
     assert.throws(() => kept.toArray(), /only while its command or query is running/);
 });
+
+test("an assignment to a property of a table fails, because it would store nothing", () => {
+    const box = sandbox(withTable({}));
+    assert.throws(() => command(box, (s) => void (s.t["tea"] = 5)), /Use set\(key, value\)/);
+});
