@@ -1715,7 +1715,7 @@ LOG(a_replica_with_another_state_is_named)
     await_ready(CHARLIE);
 }
 
-/* Without a majority nobody knows who is right, and both go on. */
+/* Without a majority nobody knows who is right, so neither serves. */
 LOG(of_two_replicas_both_are_named)
 {
     start_all();
@@ -1726,10 +1726,9 @@ LOG(of_two_replicas_both_are_named)
     members[BRAVO].is_faulty = stop_on_divergence = true;
     start(BRAVO);
     uint64_t index = append_fault(CHARLIE);
-    append(CHARLIE, "three");
     await_difference(BRAVO, index);
     await_difference(CHARLIE, index);
-    assert_true(status_of(BRAVO).ready && status_of(CHARLIE).ready);
+    assert_false(status_of(BRAVO).ready || status_of(CHARLIE).ready);
     start(ALPHA);
     AWAIT(members[BRAVO].fatal == ZMQNET_RAFT_EVENT_DIVERGED);
 
@@ -1829,6 +1828,8 @@ LOG(an_entry_that_made_a_difference_is_remembered)
     stop(BRAVO);
     uint64_t index = append_fault(ALPHA);
     await_difference(ALPHA, index);
+    start(BRAVO); /* which ends the dispute */
+    POLL(status_of(ALPHA).ready && status_of(BRAVO).ready);
     append_empty(ENTRIES);
     const struct zn_log_request request = {.operation = ZN_LOG_ENTRY, .index = index};
     const struct zn_log_response response = send_request(seats[CHARLIE].node, ALPHA, &request);
