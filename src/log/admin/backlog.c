@@ -99,9 +99,9 @@ static void examine_pause(struct zn_findings *f, const char *name,
              "Background jobs are paused at %s, and %" PRIu64 " %s due.", name, due.items_n,
              due.items_n == 1 ? "is" : "are");
     ZN_ADVISE(f,
-              "This work does not run: %s. If that is not intended, restart each replica without "
-              "ZMQNET_PAUSED and the option `paused`. If the service was restored as a copy, run: "
-              "zmqnet resume",
+              "This work does not run: %s. A service that was restored as a copy is paused until "
+              "you run: zmqnet resume. Any other service is paused while its leader runs with "
+              "ZMQNET_PAUSED or the option `paused`. To end that, restart each replica without it.",
               due.functions);
 }
 
@@ -154,13 +154,15 @@ static void examine_keys(struct zn_findings *f, const struct zmqnet_raft_status 
                  (unsigned)(100 * (double)log->keys_bytes / (double)share_bytes));
     char present[24], fitting[24];
     lifetime_text(log->fitting_key_lifetime_us, fitting);
-    ZN_ADVISE(
-        f,
-        "Keys are kept for %s, and may take %" PRIu64 " bytes, which is half of "
-        "`records_bytes_max`. At the recent rate of calls, a lifetime of %s would fit. Raise "
-        "that limit. Or, if no caller repeats a call after %s, run: zmqnet shorten-keys%s%s %s",
-        lifetime_text(log->key_lifetime_us, present), share_bytes, fitting, fitting,
-        log->name[0] ? " --log-name " : "", log->name, fitting);
+    ZN_ADVISE(f,
+              "Keys are kept for %s, and may take %" PRIu64 " bytes, which is half of "
+              "`records_bytes_max`. At the recent rate of calls, a lifetime of %s would fit. Raise "
+              "that limit. A shorter lifetime deletes the older keys for good, so a repeat of "
+              "their calls "
+              "would run again. Only if no caller repeats a call after %s, run: zmqnet "
+              "shorten-keys%s%s %s",
+              lifetime_text(log->key_lifetime_us, present), share_bytes, fitting, fitting,
+              log->name[0] ? " --log-name " : "", log->name, fitting);
 }
 
 /* Every member stores the same work, but a follower may lag, and a witness stores nothing. Returns

@@ -175,7 +175,7 @@ static int parse(struct cron *cron, struct zn_slice expression, struct zmqnet_di
         return zn_error_set(why, ZMQNET_EINVAL,
                             "it needs five fields, as in \"0 3 * * *\": the minute, the hour, the "
                             "day of the month, the month and the day of the week. Or use @hourly, "
-                            "@daily, @weekly, @monthly or @yearly");
+                            "@daily, @weekly, @monthly or @yearly, in lower case");
     for (enum field field = MINUTE; field < FIELDS_N; field++) {
         int rc = parse_list(fields[field], field, &cron->values[field], why);
         if (rc != 0)
@@ -367,8 +367,8 @@ int zn_cron_check(struct zn_slice expression, struct zn_slice zone_name,
                             QUOTED(zone_name));
     if (first_us == ZN_WORK_TIME_MAX_US)
         return zn_error_set(diag, ZMQNET_EINVAL,
-                            "the cron expression \"%.*s\" never matches, because the clocks of "
-                            "%.*s show no such date and time. Check its day, month and hour",
+                            "the cron expression \"%.*s\" never matches in %.*s. Check that "
+                            "its month has that day, and that the clocks do not skip its time",
                             QUOTED(expression), QUOTED(zone_name));
     return 0;
 }
