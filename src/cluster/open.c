@@ -91,6 +91,7 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zm
                                                        strerror(errno));
     options->restore = cluster->recovery_dir.text;
     options->replace = false;
+    options->restore_as_copy |= cluster->state.restores_as_copy;
     return 0;
 }
 

@@ -34,6 +34,7 @@ struct recovering {
     bool has_source[ZN_RAFT_LOGS_MAX];
     uint64_t needed_bytes; /* the free space that the restored logs will need */
     struct zmqnet_recovery report;
+    bool makes_copy;
 };
 
 __attribute__((format(printf, 2, 3))) static void say(struct recovering *r, const char *format, ...)
@@ -215,6 +216,10 @@ static int use_backup(struct recovering *r, size_t log, const char *path,
         title_of(r->logs[log]), index);
     if (is_foreign)
         say(r, "That backup is of another installation, so it has none of this one's writes.");
+    if (is_foreign && zn_identity_copy_id(own) != 0) {
+        r->makes_copy = true;
+        say(r, "This machine has held a copy, so the new data is a copy too, and starts paused.");
+    }
     r->report.may_have_lost_writes = true;
     return 0;
 }
@@ -454,6 +459,7 @@ static int begin_epoch(struct recovering *r)
     for (size_t i = 0; i < r->logs_n; i++)
         zn_log_names_erase(&state->lost_logs, name_of(r->logs[i]));
     state->restores = true;
+    state->restores_as_copy = r->makes_copy;
     say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
         (unsigned)state->aside_id);
     zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered",

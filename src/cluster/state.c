@@ -117,6 +117,8 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     zn_json_put(&object, "known_logs", names_to_json(&state->known_logs));
     zn_json_put(&object, "lost_logs", names_to_json(&state->lost_logs));
     zn_json_put(&object, "restores", json_boolean(state->restores));
+    if (state->restores && state->restores_as_copy)
+        zn_json_put(&object, "restores_as_copy", json_true());
     zn_json_put(&object, "dropped", dropped_to_json(state));
     if (state->standing == ZN_UNJOINED)
         return object;
@@ -214,6 +216,7 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
     zn_key_derive(state->keys->public_key, state->keys->secret_key);
     state->resets_system_log = zn_json_is_set(object, "resets_system_log");
     state->restores = zn_json_is_set(object, "restores");
+    state->restores_as_copy = zn_json_is_set(object, "restores_as_copy");
     bool is_valid =
         zn_json_get_name(managed, "machine", state->name) && state->name[0] &&
         zn_json_get_name(object, "given_name", state->given_name) &&

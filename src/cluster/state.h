@@ -41,7 +41,8 @@ struct zn_machine_state {
      * this id, and deletes the system log. 0: nothing is to be set aside. */
     uint64_t aside_id;
     bool resets_system_log;
-    bool restores; /* the logs start from the backups in ZN_RECOVERY_DIR */
+    bool restores;         /* the logs start from the backups in ZN_RECOVERY_DIR */
+    bool restores_as_copy; /* with `restores`: a copy is being refreshed from its original */
 
     /* Without these members, a machine that has lost the directory of its logs would begin empty
      * logs, and would look healthy. damage.c maintains them. */

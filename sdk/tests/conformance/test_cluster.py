@@ -631,9 +631,11 @@ def test_a_staging_machine_that_recovers_from_a_backup_is_a_paused_copy(machines
     assert add(alpha, "tea") == 1 and alpha.ask("backup", path="production.backup")
     staging = machines.open("bravo", environment={"ZMQNET_RESTORE_AS_COPY": "1"})
     assert staging.operator("resume") is False
-    for _ in "the first copy", "a refresh":
+    for _ in "with the variable", "a refresh without it":
         staging.cluster("recover", backup="production.backup", timeout=120)
         assert staging.query(KEYS) == ["tea"] and staging.operator("resume") is True
+        staging.close()
+        staging = machines.open("bravo")
 
 
 def test_backups_that_cannot_be_listed_are_an_error(machines, mesh):
