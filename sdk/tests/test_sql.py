@@ -256,6 +256,8 @@ def test_long_numbers_are_compared_as_numbers(bank):
         ("json_extract(inside, '$.n') > 1", [], lambda k, _: k % 3 > 1),
         ("coalesce(balance, 0) + 0 > 1", [], lambda _, b: b > 1),
         ("coalesce(balance, 0) IS NOT NULL", [], lambda *_: True),
+        ("0 + balance > 9.6 AND (0) + balance > 9.6", [], lambda _, b: b > 9.6),
+        ("fee + balance > 9.7 AND +balance * 1 > 9.6", [], lambda _, b: b > 9.6),
     ]:
         assert keys(f"WHERE {condition} ORDER BY 1", *values) == where(test), condition
     short = "WHERE _key IN (1, 20) GROUP BY _key HAVING sum(balance) < 11 ORDER BY sum(balance)"
@@ -285,6 +287,8 @@ def test_a_query_fails_instead_of_rounding_or_comparing_text(bank):
         "SELECT _key % 10 FROM accounts",
         "SELECT 1 & max(a._key) FROM accounts a",
         "SELECT CAST(_key AS INTEGER) FROM accounts",
+        "SELECT 1 FROM accounts WHERE +balance > 10",
+        "SELECT 1 FROM accounts a WHERE 10 < + +(a.balance)",
     ]:
         with pytest.raises(zmqnet.Error, match="more than 15 digits"):
             pytest.fail(f"{query} returns {rows(bank, query)}")

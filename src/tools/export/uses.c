@@ -16,6 +16,8 @@ static const char EQUALITIES[] = "= == != <> IS IN";
 static const char ORDERINGS[] = "< <= > >= BETWEEN";
 static const char CLAUSES[] = "SELECT FROM WHERE GROUP HAVING ORDER PARTITION LIMIT VALUES";
 static const char COMPOUNDS[] = "UNION INTERSECT EXCEPT";
+/* With CLAUSES and EQUALITIES, the keywords after which an expression starts. */
+static const char OPENERS[] = "BY ON AND OR NOT BETWEEN CASE WHEN THEN ELSE DISTINCT ALL";
 static const char CHOOSING[] = "min max nullif"; /* these functions compare their arguments */
 static const char FORWARDING[] =
     "coalesce ifnull iif if lag lead first_value last_value nth_value likely unlikely likelihood";
@@ -64,6 +66,17 @@ static bool is_name(const struct zn_token *token)
 static bool is_quoted(const struct zn_token *token)
 {
     return token->type == TOKEN_QUOTED || token->type == TOKEN_STRING;
+}
+
+static bool is_opener(const struct zn_token *token)
+{
+    return is(token, CLAUSES) || is(token, EQUALITIES) || is(token, OPENERS);
+}
+
+static bool is_unary_plus(const struct zn_token *token)
+{
+    return is(token, "+") &&
+           (token[-1].type == TOKEN_SYMBOL ? !is(token - 1, ")") : is_opener(token - 1));
 }
 
 static const char *skip_word(const char *sql)
@@ -328,8 +341,7 @@ static enum verdict leave_parentheses(struct zn_uses *uses, struct expression *e
         mark(uses, zn_span_of("value"), e->form, nullptr, nullptr);
         mark(uses, zn_span_of("atom"), e->form, nullptr, nullptr);
     }
-    if (function->type == TOKEN_WORD && !is(function, CLAUSES) && !is(function, EQUALITIES) &&
-        !is(function, "BY ON AND OR NOT BETWEEN CASE WHEN THEN ELSE DISTINCT ALL"))
+    if (function->type == TOKEN_WORD && !is_opener(function))
         return VERDICT_RIGHT; /* any other function converts the value */
     *e = (struct expression){open, open->partner, e->form};
     return VERDICT_PASSED_ON;
@@ -382,6 +394,10 @@ static enum verdict step(struct zn_uses *uses, struct expression *e)
     if (is(e->last + 1, "-> ->>")) {
         e->last = e->last[2].partner ?: e->last + 2;
         return may_select_long(uses, e->last) ? VERDICT_PASSED_ON : VERDICT_RIGHT;
+    }
+    if (is_unary_plus(e->first - 1)) { /* it converts nothing, but removes the affinity */
+        *e = (struct expression){e->first - 1, e->last, detached(e->form)};
+        return VERDICT_PASSED_ON;
     }
     if (is_clamped(*e))
         return VERDICT_WRONG;
