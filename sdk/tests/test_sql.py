@@ -294,6 +294,31 @@ def test_a_query_fails_instead_of_rounding_or_comparing_text(bank):
             pytest.fail(f"{query} returns {rows(bank, query)}")
 
 
+def test_a_star_does_not_hide_long_numbers(bank):
+    union = "SELECT balance FROM accounts UNION ALL SELECT 5"
+    stars = "SELECT * FROM accounts UNION ALL SELECT * FROM accounts"
+    for query in [
+        f"SELECT * FROM ({union}) ORDER BY 1",
+        f"SELECT t.* FROM ({union}) t ORDER BY 1",
+        f"WITH t AS ({union}) SELECT 0, * FROM t ORDER BY 1, 2",
+        "SELECT * FROM (SELECT max(balance) FROM accounts GROUP BY _key) ORDER BY 1",
+        "SELECT * FROM (SELECT balance FROM accounts) UNION SELECT 5 ORDER BY 1",
+        f"{stars} ORDER BY 1",
+        f"{stars} ORDER BY balance",
+        f"SELECT * FROM ({stars}) ORDER BY 1",
+        f"SELECT 1 FROM ({stars}) WHERE balance > 5",
+    ]:
+        with pytest.raises(zmqnet.Error, match="more than 15 digits"):
+            pytest.fail(f"{query} returns {rows(bank, query)}")
+    for query in [
+        "SELECT * FROM accounts ORDER BY 1",
+        "SELECT * FROM (SELECT _key FROM accounts) ORDER BY 1",
+        "SELECT * FROM accounts WHERE _key <= (SELECT max(_key) FROM accounts) ORDER BY 1",
+    ]:
+        assert [row[0] for row in rows(bank, query)] == sorted(BALANCES), query
+    assert len(rows(bank, f"{stars} WHERE balance > 9.6")) == len(BALANCES) + 3
+
+
 # ---- types, defaults and names ----
 
 

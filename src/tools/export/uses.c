@@ -79,6 +79,12 @@ static bool is_unary_plus(const struct zn_token *token)
            (token[-1].type == TOKEN_SYMBOL ? !is(token - 1, ")") : is_opener(token - 1));
 }
 
+/* In `SELECT *` or `SELECT t.*`. */
+static bool is_star(const struct zn_token *token)
+{
+    return is(token, "*") && is(token - 1, "SELECT DISTINCT ALL , .");
+}
+
 static const char *skip_word(const char *sql)
 {
     while (isalnum((unsigned char)*sql) || *sql == '_' || *sql == '$' || (*sql & 0x80))
@@ -347,7 +353,7 @@ static enum verdict leave_parentheses(struct zn_uses *uses, struct expression *e
     return VERDICT_PASSED_ON;
 }
 
-/* Whether ORDER BY refers to this result column by its number. */
+/* Whether ORDER BY refers to this result column by its number. A star may have any number. */
 static bool is_sorted_by_number(struct expression e)
 {
     struct zn_token *order = find_next(e.first, e.last, "ORDER");
@@ -355,9 +361,27 @@ static bool is_sorted_by_number(struct expression e)
     for (const struct zn_token *token = e.first->clause; token < e.first; token++)
         number += token->group == e.first->group && is(token, ",");
     for (struct zn_token *by = order ? order + 1 : nullptr; by; by = find_next(order, by + 1, ","))
-        if (by[1].type == TOKEN_NUMBER && strtoul(by[1].text.at, nullptr, 10) == number)
+        if (by[1].type == TOKEN_NUMBER &&
+            (is_star(e.last) || strtoul(by[1].text.at, nullptr, 10) == number))
             return true;
     return false;
+}
+
+static bool is_in_compound(const struct zn_uses *uses, const struct zn_token *token)
+{
+    return find_next(token, token->group ? token->group + 1 : uses->tokens, COMPOUNDS);
+}
+
+/* Whether the parenthesis starts a subquery whose columns a star can select. */
+static bool is_table(const struct zn_token *open)
+{
+    return open && (is(open->clause, "FROM") || is(open - 1, "AS MATERIALIZED"));
+}
+
+/* The list in `WITH t(a, b) AS (...)` gives the columns of the subquery other names. */
+static bool is_renamed(const struct zn_token *open)
+{
+    return open && is(open - 1, "AS") && is(open - 2, ")");
 }
 
 /* The expression is a result column. */
@@ -365,8 +389,9 @@ static enum verdict leave_select(struct zn_uses *uses, struct expression *e)
 {
     struct zn_token *select = e->first->clause;
     struct zn_token *open = select->group;
-    if (find_next(select, open ? open + 1 : uses->tokens, COMPOUNDS))
+    if (is_in_compound(uses, select))
         e->form = detached(e->form);
+    uses->has_text_table |= e->form != ZN_FORM_COLLATED && is_table(open);
 
     struct zn_token *name = e->last + 1 + is(e->last + 1, "AS");
     if (!is_name(name) || is(name, CLAUSES) || is(name, COMPOUNDS))
@@ -376,9 +401,7 @@ static enum verdict leave_select(struct zn_uses *uses, struct expression *e)
     if (name)
         mark(uses, name->text, e->form, select, end ?: group_end);
 
-    /* The list in `WITH t(a, b) AS (...)` would give the value yet another name. */
-    bool is_renamed = open && is(open - 1, "AS") && is(open - 2, ")");
-    if (e->form != ZN_FORM_COLLATED && (is_renamed || is_sorted_by_number(*e)))
+    if (e->form != ZN_FORM_COLLATED && (is_renamed(open) || is_sorted_by_number(*e)))
         return VERDICT_WRONG;
     if (!open || (is(open - 1, "IN") && e->form == ZN_FORM_COLLATED))
         return VERDICT_RIGHT;
@@ -430,6 +453,39 @@ static bool follow(struct zn_uses *uses, struct expression *e)
     return verdict == VERDICT_RIGHT;
 }
 
+/* A star in a compound may stand for any column of long numbers, which then loses its collation.
+ * Returns false if the compound is sorted, or if its columns get other names. */
+static bool follow_compound_stars(struct zn_uses *uses, struct expression *e)
+{
+    struct zn_token *const end = uses->tokens + uses->tokens_n;
+    for (struct zn_token *star = uses->tokens; star < end; star++) {
+        if (!is_star(star) || !is_in_compound(uses, star))
+            continue;
+        const struct zn_token *open = star->group;
+        *e = column_at(star);
+        if (find_next(star, star, "ORDER") || is_renamed(open))
+            return false;
+        if (!is_table(open))
+            continue;
+        uses->has_text_table = true;
+        for (const struct zn_token *token = uses->tokens; token < end; token++)
+            if (token->form == ZN_FORM_COLLATED)
+                mark(uses, token->text, ZN_FORM_TEXT, open, open->partner);
+    }
+    return true;
+}
+
+/* Whether ORDER BY has a number that may refer to a column of a star. `e` is then that star. */
+static bool find_sorted_star(struct zn_uses *uses, struct expression *e)
+{
+    for (struct zn_token *star = uses->tokens; star < uses->tokens + uses->tokens_n; star++) {
+        *e = column_at(star);
+        if (is_star(star) && is_sorted_by_number(*e))
+            return true;
+    }
+    return false;
+}
+
 /* Follows every name that has long numbers, including the aliases that it finds on the way. */
 static bool follow_names(struct zn_uses *uses, struct expression *e)
 {
@@ -443,7 +499,7 @@ static bool follow_names(struct zn_uses *uses, struct expression *e)
                 return false;
         }
     }
-    return true;
+    return !uses->has_text_table || !find_sorted_star(uses, e);
 }
 
 /* ---- the checks ---- */
@@ -455,21 +511,27 @@ static bool is_rounded_literal(const struct zn_token *token)
            !is(token - 1, "* /") && !is(token + 1, "* /");
 }
 
+static const char *hint_for(struct expression e)
+{
+    if (is_star(e.last))
+        return "list the columns instead of the *";
+    if (is_clamped(e))
+        return "compute this in your program, or add 0 to the expression if the whole part of "
+               "each value fits into 64 bits";
+    return "compare or sort the column itself, or add 0 to the expression to round it";
+}
+
 bool zn_uses_check(struct zn_uses *uses)
 {
     constexpr ptrdiff_t shown_max = 80;
     struct expression e;
     if (!uses->reads_long)
         return true;
-    if (!follow_names(uses, &e)) {
+    if (!follow_compound_stars(uses, &e) || !follow_names(uses, &e)) {
         const char *start = e.first->text.at - is_quoted(e.first);
         ptrdiff_t n = e.last->text.at + e.last->text.n + is_quoted(e.last) - start;
         zn_export_fail(
-            uses->x, ZN_PROBLEM_USAGE,
-            is_clamped(e) ? "compute this in your program, or add 0 to the expression if "
-                            "the whole part of each value fits into 64 bits"
-                          : "compare or sort the column itself, or add 0 to the "
-                            "expression to round it",
+            uses->x, ZN_PROBLEM_USAGE, hint_for(e),
             "the query would %s %.*s %s, because it has numbers with more than %d digits",
             is_clamped(e) ? "cut" : "compare", (int)(n < shown_max ? n : shown_max), start,
             is_clamped(e) ? "to 64 bits" : "as text", ZN_DOUBLE_DIGITS);

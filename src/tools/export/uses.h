@@ -35,7 +35,8 @@ struct zn_uses {
     bool reads_long;       /* a column with long numbers */
     /* The query reads stored JSON, whose long integers json_extract() would round. */
     bool reads_raw_json;
-    bool has_marked; /* another name has got a form */
+    bool has_text_table; /* a subquery in FROM or WITH returns long numbers without the collation */
+    bool has_marked;     /* another name has got a form */
 };
 
 /* SQLite must have accepted `sql`. */
