@@ -319,6 +319,40 @@ def test_a_star_does_not_hide_long_numbers(bank):
     assert len(rows(bank, f"{stars} WHERE balance > 9.6")) == len(BALANCES) + 3
 
 
+def test_a_whole_decimal_equals_an_integer_of_64_bits():
+    numbers = [2**62 + 1, -(2**63), 2**63 - 1, 1234567890123450000, 7]
+
+    @dataclasses.dataclass
+    class Wholes:
+        ints: zmqnet.Table[int, int] = zmqnet.table()
+        short: zmqnet.Table[int, Decimal] = zmqnet.table()
+        nested: zmqnet.Table[int, list[Decimal]] = zmqnet.table()
+
+        @zmqnet.command
+        def fill(self) -> None:
+            for n in numbers:
+                self.ints[n] = n
+                self.nested[n] = [Decimal(n)]
+            self.short[1] = Decimal(1234567890123450000)
+
+    with start(Wholes) as service:
+        service.call(Wholes.fill)
+        service.client.backup("backup")
+    for n in numbers:
+        for value in [Decimal(n), Decimal(f"{n}.00"), Decimal(n).normalize()]:
+            assert rows("backup", "SELECT _key FROM ints WHERE _value = ?", value) == [(n,)]
+    wide = Decimal(2**62 + 1)
+    for query, value, expected in [
+        ("count(*) FROM ints WHERE _value - 1 = ? - 1", wide, 1),
+        ("count(*) FROM ints WHERE _value = ?", Decimal(2**63), 0),
+        ("count(*) FROM short WHERE _value = ?", Decimal(1234567890123450000), 1),
+        ("count(*) FROM nested WHERE json_extract(_value, '$[0]') = ?", wide, 1),
+        ("7 / ?", Decimal(2), 3.5),
+        ("7 / ? > 0", wide, 1),
+    ]:
+        assert rows("backup", f"SELECT {query}", value) == [(expected,)], query
+
+
 # ---- types, defaults and names ----
 
 

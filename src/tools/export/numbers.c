@@ -72,6 +72,24 @@ bool zn_number_fits_integer(struct zn_span number)
     return errno == 0 && end == number.at + number.n;
 }
 
+bool zn_number_to_integer(struct zn_span text, int64_t *integer)
+{
+    struct number number = parse(text);
+    *integer = 0;
+    for (int64_t i = 0; i < number.exponent; i++) {
+        int digit = 0;
+        if (number.digits.n > 0) {
+            number.digits = zn_span_after(number.digits, zn_span_starts(number.digits, '.'));
+            digit = number.digits.at[0] - '0';
+            number.digits = zn_span_after(number.digits, 1);
+        }
+        if (__builtin_mul_overflow(*integer, 10, integer) ||
+            __builtin_add_overflow(*integer, number.sign * digit, integer))
+            return false;
+    }
+    return number.digits.n == 0;
+}
+
 static int compare_digits(struct zn_span a, struct zn_span b)
 {
     for (; a.n > 0 && b.n > 0; a = zn_span_after(a, 1), b = zn_span_after(b, 1)) {

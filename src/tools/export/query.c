@@ -30,7 +30,9 @@ static enum zn_form form_of(const struct zn_column *column)
         return ZN_FORM_MIXED;
     bool is_integer = (column->classes & ~(unsigned)(ZN_CLASS_INTEGER | ZN_CLASS_WIDE)) == 0;
     bool is_real = (column->classes & ~(unsigned)(ZN_CLASS_INTEGER | ZN_CLASS_REAL)) == 0;
-    return is_integer || is_real ? ZN_FORM_NUMERIC : ZN_FORM_UNKNOWN;
+    if (is_integer)
+        return ZN_FORM_INTEGER;
+    return is_real ? ZN_FORM_NUMERIC : ZN_FORM_UNKNOWN;
 }
 
 static void note_read(struct analysis *analysis, const char *table_name, const char *name)
@@ -146,9 +148,11 @@ static sqlite3_stmt *prepare(struct zn_database *db, const struct zn_query *quer
 
 /* ---- parameters ---- */
 
-static struct zn_cell cell_of_parameter(struct zn_span text, struct zn_text *buffer)
+/* `is_whole` says whether it is a decimal that equals the cell's `integer`. */
+static struct zn_cell cell_of_parameter(struct zn_span text, struct zn_text *buffer, bool *is_whole)
 {
     static const struct zn_type plain = {};
+    *is_whole = false;
     if (!zn_span_is_json(text))
         return (struct zn_cell){ZN_CLASS_TEXT, .bytes = text};
     bool is_number = zn_span_is_number(text);
@@ -161,7 +165,10 @@ static struct zn_cell cell_of_parameter(struct zn_span text, struct zn_text *buf
                zn_number_digits(text) > ZN_DOUBLE_DIGITS_MAX) {
         value.kind = ZN_KIND_DECIMAL;
     }
-    return zn_cell_of(&value, buffer);
+    struct zn_cell cell = zn_cell_of(&value, buffer);
+    *is_whole = value.kind == ZN_KIND_DECIMAL && zn_span_is_number(value.text) &&
+                zn_number_to_integer(value.text, &cell.integer);
+    return cell;
 }
 
 static bool bind_values(struct zn_database *db, sqlite3_stmt *statement,
@@ -171,15 +178,19 @@ static bool bind_values(struct zn_database *db, sqlite3_stmt *statement,
     struct zn_text buffer = {};
     struct zn_long_value *longs = zn_export_alloc(x, (size_t)query->values_n, sizeof *longs);
     for (int i = 0; i < query->values_n && zn_export_check(x, &buffer); i++) {
-        const struct zn_cell cell = cell_of_parameter(query->values[i], &buffer);
+        const struct zn_cell cell =
+            cell_of_parameter(query->values[i], &buffer, &longs[i].is_integer);
         longs[i].is_float = cell.class == ZN_CLASS_REAL && !zn_number_fits_double(cell.bytes);
         longs[i].exists = longs[i].is_float || cell.class == ZN_CLASS_LONG;
     }
     if (!x->has_failed)
         zn_uses_choose_parameters(uses, statement, longs);
     for (int i = 0; i < query->values_n && !x->has_failed; i++) {
-        struct zn_cell cell = cell_of_parameter(query->values[i], &buffer);
-        if (longs[i].exists)
+        bool is_whole;
+        struct zn_cell cell = cell_of_parameter(query->values[i], &buffer, &is_whole);
+        if (is_whole && longs[i].is_integer)
+            cell.class = ZN_CLASS_WIDE;
+        else if (longs[i].exists)
             cell.class = longs[i].is_text ? ZN_CLASS_LONG : ZN_CLASS_REAL;
         if (zn_export_check(x, &buffer))
             check_query(db, zn_database_bind(statement, i + 1, &cell));

@@ -213,6 +213,7 @@ static void mark(struct zn_uses *uses, struct zn_span name, enum zn_form form,
 void zn_uses_add_column(struct zn_uses *uses, const char *name, enum zn_form form)
 {
     uses->reads_long |= form >= ZN_FORM_COLLATED;
+    uses->reads_mixed |= form == ZN_FORM_MIXED;
     if (form != ZN_FORM_UNKNOWN)
         mark(uses, zn_span_of(name), form, nullptr, nullptr);
 }
@@ -286,13 +287,17 @@ static struct comparison comparison_of(struct expression e)
                                is(token, "BETWEEN") ? ZN_FORM_UNKNOWN : form_of_operand(token + 1)};
 }
 
+static bool is_number_column(enum zn_form form)
+{
+    return form == ZN_FORM_INTEGER || form == ZN_FORM_NUMERIC || form == ZN_FORM_COLLATED;
+}
+
 static bool is_right(struct comparison comparison, enum zn_form form)
 {
     const struct zn_token *sign = comparison.sign;
     if (form == ZN_FORM_COLLATED || is(sign + 1 + is(sign + 1, "NOT"), "NULL"))
         return true;
-    return comparison.other == ZN_FORM_NUMERIC || comparison.other == ZN_FORM_COLLATED ||
-           (form == ZN_FORM_MIXED && is(sign, EQUALITIES));
+    return is_number_column(comparison.other) || (form == ZN_FORM_MIXED && is(sign, EQUALITIES));
 }
 
 /* ---- following a value ---- */
@@ -557,6 +562,27 @@ static int number_of(struct zn_uses *uses, sqlite3_stmt *statement, struct zn_sp
     return text ? sqlite3_bind_parameter_index(statement, text) : 0;
 }
 
+static bool has_division(const struct zn_uses *uses)
+{
+    for (size_t i = 0; i < uses->tokens_n; i++)
+        if (is(&uses->tokens[i], "/"))
+            return true;
+    return false;
+}
+
+/* Whether an integer may replace a whole decimal. SQLite would divide it as an integer. It also
+ * differs from a stored decimal that is a rounded REAL, or that is text in JSON. */
+static bool suits_integer(const struct zn_uses *uses, struct expression e, bool is_long)
+{
+    const struct comparison comparison = is_computed(e) ? (struct comparison){} : comparison_of(e);
+    if (comparison.other == ZN_FORM_INTEGER)
+        return true;
+    if (!is_long)
+        return false;
+    return is_number_column(comparison.other) || (!uses->reads_mixed && !uses->reads_raw_json &&
+                                                  (comparison.sign || !has_division(uses)));
+}
+
 void zn_uses_choose_parameters(struct zn_uses *uses, sqlite3_stmt *statement,
                                struct zn_long_value *values)
 {
@@ -569,11 +595,14 @@ void zn_uses_choose_parameters(struct zn_uses *uses, sqlite3_stmt *statement,
             continue;
         int number = number_of(uses, statement, token->text, highest);
         highest = number > highest ? number : highest;
-        if (number < 1 || number > values_n || !values[number - 1].exists)
+        if (number < 1 || number > values_n)
             continue;
-        /* An expression that is no column has been computed in binary, so a REAL suits it. */
         struct zn_long_value *value = &values[number - 1];
         struct expression e = {token, token, uses->reads_raw_json ? ZN_FORM_TEXT : ZN_FORM_MIXED};
+        value->is_integer = value->is_integer && suits_integer(uses, e, value->exists);
+        if (!value->exists)
+            continue;
+        /* An expression that is no column has been computed in binary, so a REAL suits it. */
         if (value->is_float)
             value->is_text &= comparison_of(e).other == ZN_FORM_COLLATED;
         else

@@ -21,6 +21,7 @@
 /* How an expression holds its numbers. Each form allows fewer uses than the one before it. */
 enum zn_form {
     ZN_FORM_UNKNOWN,  /* it has no long numbers */
+    ZN_FORM_INTEGER,  /* as the next form, for a column that has only integers */
     ZN_FORM_NUMERIC,  /* a column of numbers, which converts any text that it is compared with */
     ZN_FORM_COLLATED, /* a column of long numbers */
     ZN_FORM_MIXED,    /* only its long numbers are text, so a test for equality is right */
@@ -33,6 +34,7 @@ struct zn_uses {
     size_t tokens_n;
     uint64_t long_members; /* as in struct zn_cell, for all columns */
     bool reads_long;       /* a column with long numbers */
+    bool reads_mixed;      /* a column of the form ZN_FORM_MIXED */
     /* The query reads stored JSON, whose long integers json_extract() would round. */
     bool reads_raw_json;
     bool has_text_table; /* a subquery in FROM or WITH returns long numbers without the collation */
@@ -47,9 +49,11 @@ void zn_uses_add_column(struct zn_uses *uses, const char *name, enum zn_form for
 /* Fails the export if the query would compare a long number as text, and returns false. */
 [[nodiscard]] bool zn_uses_check(struct zn_uses *uses);
 
-/* The value of a parameter that has too many digits for a decimal in a REAL. */
+/* How to bind the value of a parameter. */
 struct zn_long_value {
-    bool exists;
+    /* It is a whole decimal that fits into 64 bits. The result: bind it as an integer. */
+    bool is_integer;
+    bool exists;   /* it has too many digits for a decimal in a REAL */
     bool is_float; /* a REAL preserves it nevertheless */
     bool is_text;  /* the result: bind it as text, and not as a REAL */
 };
