@@ -15,7 +15,7 @@ import { Journal } from "./journal.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart, splitRow } from "./layout.js";
 import { budgetBytes, keepReachable } from "./reachable.js";
 import { BINARY, REVERSE } from "./store.js";
-import { checkTypes } from "./types.js";
+import { checkMoved, checkTypes } from "./types.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
 import { atStored, stepOf, writeStored } from "./values.js";
 
@@ -52,6 +52,7 @@ class Row {
     keyText = ""; // its JSON
     stored; // the JSON that the row had when the call began, if it existed
     value = MISSING;
+    isDecoded = false; // `value` is the object that a command has decoded from `stored`
     isReplaced = false; // the command has set or deleted the row
     wasDeleted = false; // at any time during the command
     wasChanged = false; // #release() has seen a change, and need not look again
@@ -165,8 +166,8 @@ export class Rows {
         }
         row.value = atStored(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
         if (this.#isWritable) {
-            if (typeof row.value === "object" && row.value !== null)
-                this.call.decoded.add(row.value);
+            row.isDecoded = typeof row.value === "object" && row.value !== null;
+            if (row.isDecoded) this.call.decoded.add(row.value);
             for (const [index, { polled }] of this.#searched) remember(row, index, polled);
         }
         return row.value;
@@ -201,10 +202,13 @@ export class Rows {
                 `${this.type.name} is read-only here. Only a command can change it`,
             );
         if (value !== MISSING) at(this.nameOf(row), () => checkKeySize(this.type.prefix + row.key));
+        if (row.isDecoded && value !== row.value)
+            (this.call.displaced ??= new WeakMap()).set(row.value, this.#originalOf(row));
         // An object that was read from a row has its own unknown fields.
         const inherits =
             row.value !== MISSING && isPlainObject(value) && !this.call.decoded.has(value);
         row.extras = inherits ? { ...row.extras, ...this.#unknownFieldsOf(row) } : undefined;
+        row.isDecoded &&= value === row.value;
         row.value = value;
         row.isReplaced = true;
         row.wasDeleted ||= value === MISSING;
@@ -412,6 +416,7 @@ export class Rows {
     }
 
     #checkTypes(row, original) {
+        checkMoved(row.value, this.call.displaced);
         if (row.stored !== undefined) return checkTypes(original(), row.value);
         if (this.type.declared.size > 0) this.checkNew(this.#storedForm(row));
         if (row.inserted !== undefined) checkTypes(readStored(row.inserted), row.value);

@@ -6,7 +6,7 @@ import { Rows, checkValueSize } from "./rows.js";
 import { defaultTextOf } from "./schema.js";
 import { ENDED } from "./store.js";
 import { Index, Table } from "./tables.js";
-import { checkTypes } from "./types.js";
+import { checkMoved, checkTypes } from "./types.js";
 import { at, atStored, readStored, writeStored } from "./values.js";
 
 const LARGE_FIELD_BYTES = 16 << 10;
@@ -32,6 +32,9 @@ const HANDLER = {
 export class Call {
     /* The objects that were read as rows. */
     decoded = new WeakSet();
+    /* Once such an object has been deleted or replaced: a WeakMap from each of those to a function
+     * that decodes it as it was stored. */
+    displaced;
     /* Checked at the commit, so that a command can swap the values of two rows. */
     uniqueChecks = new Map();
     #isWritable;
@@ -115,6 +118,7 @@ export class Call {
                 checkValueSize(text);
                 const oldText = stored ?? this.#storedText(storedName);
                 checkTypes(this.catalog.readIfPossible(storedName, oldText), value);
+                checkMoved(value, this.displaced);
             });
             if (text.length > Math.max(LARGE_FIELD_BYTES, 2 * (warnedBytes.get(name) ?? 0))) {
                 warnedBytes.set(name, text.length);

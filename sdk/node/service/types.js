@@ -10,6 +10,9 @@ import { Mismatch, isPlainObject, stepOf, writeStored } from "./values.js";
 
 const KEPT_TYPES = new Set(["number", "string", "boolean", "bigint"]);
 
+const isObject = (value) => typeof value === "object" && value !== null;
+const isContainer = (value) => Array.isArray(value) || isPlainObject(value) || types.isMap(value);
+
 const changed = (from, to) =>
     new Mismatch(
         `would change from ${from} to ${to}. If a caller has sent the value, give the method a ` +
@@ -63,6 +66,24 @@ function find(before, after) {
     if (isPlainObject(before) && isPlainObject(after)) return findInObject(before, after);
     if (Array.isArray(before) && Array.isArray(after)) return findInArray(before, after);
     return types.isMap(before) && types.isMap(after) ? findInMap(before, after) : undefined;
+}
+
+function findInMoved(value, originals) {
+    const found = originals.has(value) && find(originals.get(value)(), value);
+    if (found) return found;
+    if (!isContainer(value)) return undefined;
+    for (const [key, item] of isPlainObject(value) ? Object.entries(value) : value.entries()) {
+        const inner = isObject(item) && findInMoved(item, originals);
+        if (inner) return inner.at(stepOf(key));
+    }
+    return undefined;
+}
+
+/* Throws Mismatch if `value` contains an object that has left its row, and has changed a type.
+ * `originals` is Call.displaced. writeStored() must accept the value. */
+export function checkMoved(value, originals) {
+    const found = originals && findInMoved(value, originals);
+    if (found) throw found;
 }
 
 /* Throws Mismatch if a place that exists in both values has changed its type. writeStored() must

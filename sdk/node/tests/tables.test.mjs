@@ -74,6 +74,30 @@ test("a default, a renamed field and an inserted value have types, which a migra
     assert.deepEqual(rows(next), { 1: { n: "55" } });
 });
 
+test("a row keeps its types when it moves", () => {
+    const box = sandbox(define(() => ({ t: table(), paid: table(), log: [] })));
+    command(box, (s) => s.t.set(1, { cents: 10 }));
+    const move = (tip, store) =>
+        command(box, (s) => {
+            const order = s.t.get(1);
+            order.cents += tip;
+            s.t.set(1, order).delete(1);
+            store(s, order);
+        });
+    const places = {
+        "paid[1]": (s, order) => s.paid.set(1, order),
+        "t[2]": (s, order) => s.t.set(2, order),
+        "paid[1].order": (s, order) => s.paid.set(1, { order }),
+        "log[0]": (s, order) => s.log.push(order),
+    };
+    for (const [place, store] of Object.entries(places))
+        fails(() => move("5", store), new RegExp(RegExp.escape(`${place}.cents would change`)));
+    move(5, (s, order) => s.t.set(1, order));
+    assert.deepEqual(rows(box), { 1: { cents: 15 } });
+    move("5", () => {});
+    assert.deepEqual(rows(box), {});
+});
+
 /* Returns what a program sees of an empty Map or table. */
 function useAsMap(map) {
     const seen = [Reflect.ownKeys(Map.prototype).filter((name) => !(name in map))];
