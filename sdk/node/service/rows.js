@@ -15,7 +15,7 @@ import { Journal } from "./journal.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, encodePart, splitRow } from "./layout.js";
 import { budgetBytes, keepReachable } from "./reachable.js";
 import { BINARY, REVERSE } from "./store.js";
-import { checkMoved, checkTypes } from "./types.js";
+import { checkMoved, checkTypes, elementsOf } from "./types.js";
 import { Mismatch, at, isPlainObject, readStored, tryValidate, validate } from "./values.js";
 import { atStored, stepOf, writeStored } from "./values.js";
 
@@ -53,6 +53,7 @@ class Row {
     stored; // the JSON that the row had when the call began, if it existed
     value = MISSING;
     isDecoded = false; // `value` is the object that a command has decoded from `stored`
+    elements; // see elementsOf()
     isReplaced = false; // the command has set or deleted the row
     wasDeleted = false; // at any time during the command
     wasChanged = false; // #release() has seen a change, and need not look again
@@ -167,6 +168,7 @@ export class Rows {
         row.value = atStored(`the stored ${this.nameOf(row)}`, () => this.#decode(row.stored));
         if (this.#isWritable) {
             row.isDecoded = typeof row.value === "object" && row.value !== null;
+            row.elements = elementsOf(row.value, row.stored);
             if (row.isDecoded) this.call.decoded.add(row.value);
             for (const [index, { polled }] of this.#searched) remember(row, index, polled);
         }
@@ -209,6 +211,7 @@ export class Rows {
             row.value !== MISSING && isPlainObject(value) && !this.call.decoded.has(value);
         row.extras = inherits ? { ...row.extras, ...this.#unknownFieldsOf(row) } : undefined;
         row.isDecoded &&= value === row.value;
+        if (value === MISSING) row.elements = undefined; // a deleted row needs little memory
         row.value = value;
         row.isReplaced = true;
         row.wasDeleted ||= value === MISSING;
@@ -417,7 +420,7 @@ export class Rows {
 
     #checkTypes(row, original) {
         checkMoved(row.value, this.call.displaced);
-        if (row.stored !== undefined) return checkTypes(original(), row.value);
+        if (row.stored !== undefined) return checkTypes(original(), row.value, row.elements);
         if (this.type.declared.size > 0) this.checkNew(this.#storedForm(row));
         if (row.inserted !== undefined) checkTypes(readStored(row.inserted), row.value);
     }

@@ -6,7 +6,7 @@ import { Rows, checkValueSize } from "./rows.js";
 import { defaultTextOf } from "./schema.js";
 import { ENDED } from "./store.js";
 import { Index, Table } from "./tables.js";
-import { checkMoved, checkTypes } from "./types.js";
+import { checkMoved, checkTypes, elementsOf } from "./types.js";
 import { at, atStored, readStored, writeStored } from "./values.js";
 
 const LARGE_FIELD_BYTES = 16 << 10;
@@ -39,7 +39,7 @@ export class Call {
     uniqueChecks = new Map();
     #isWritable;
     #isRunning = true;
-    #fields = new Map(); // by name: { value, stored }, the latter if it was read
+    #fields = new Map(); // by name: { value, stored, elements }, the last two if it was read
     #tables = new Map(); // Rows, by name
 
     constructor(definition, store, catalog, isWritable) {
@@ -70,7 +70,8 @@ export class Call {
             const value = atStored(`the stored ${name}`, () =>
                 this.catalog.read(fields.get(name), stored),
             );
-            this.#fields.set(name, { value, stored });
+            const elements = this.#isWritable ? elementsOf(value, stored) : undefined;
+            this.#fields.set(name, { value, stored, elements });
         }
         return this.#fields.get(name).value;
     }
@@ -88,7 +89,7 @@ export class Call {
             );
         if (!fields.has(name))
             throw new TypeError(`${name} cannot be replaced. Use clear() and set() of the table`);
-        this.#fields.set(name, { value, stored: this.#fields.get(name)?.stored });
+        this.#fields.set(name, { ...this.#fields.get(name), value });
         return true;
     }
 
@@ -106,7 +107,7 @@ export class Call {
     /* Writes what has changed. Throws Mismatch, or Refused for a unique index. `warnedBytes` has
      * the size at which each field was last reported. */
     commit(warnedBytes) {
-        for (const [name, { value, stored }] of this.#fields) {
+        for (const [name, { value, stored, elements }] of this.#fields) {
             const text = at(name, () => writeStored(value));
             if (text === stored) continue;
             const storedName = this.definition.fields.get(name);
@@ -117,7 +118,7 @@ export class Call {
                 this.catalog.checkWrite(storedName, text, stored);
                 checkValueSize(text);
                 const oldText = stored ?? this.#storedText(storedName);
-                checkTypes(this.catalog.readIfPossible(storedName, oldText), value);
+                checkTypes(this.catalog.readIfPossible(storedName, oldText), value, elements);
                 checkMoved(value, this.displaced);
             });
             if (text.length > Math.max(LARGE_FIELD_BYTES, 2 * (warnedBytes.get(name) ?? 0))) {

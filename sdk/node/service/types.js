@@ -19,30 +19,55 @@ const changed = (from, to) =>
             "schema in `args`. To change the type on purpose, write a migration",
     );
 
-/* The functions below return a Mismatch, or undefined. */
+function collectElements(value, elements) {
+    if (Array.isArray(value)) {
+        for (const item of value) {
+            if (!isObject(item)) continue;
+            elements.push(item);
+            collectElements(item, elements);
+        }
+    } else if (isPlainObject(value)) {
+        for (const key in value) if (isObject(value[key])) collectElements(value[key], elements);
+    } else if (types.isMap(value)) {
+        for (const item of value.values()) collectElements(item, elements);
+    }
+    return elements;
+}
 
-function findInObject(before, after) {
+/* The objects that are elements of arrays in a value that has just been decoded from `text`. */
+export const elementsOf = (value, text) =>
+    text.includes("[") ? collectElements(value, []) : undefined;
+
+/* The functions below return a Mismatch, or undefined. `own`, if it is given, maps the elements
+ * that the command has read to their stored values. */
+
+function findInObject(before, after, own) {
     for (const key of Object.keys(before)) {
-        const found = Object.hasOwn(after, key) && find(before[key], after[key]);
+        const found = Object.hasOwn(after, key) && find(before[key], after[key], own);
         if (found) return found.at(stepOf(key));
     }
     return undefined;
 }
 
-function findInMap(before, after) {
+function findInMap(before, after, own) {
     for (const [key, item] of before) {
-        const found = find(item, after.get(key));
+        const found = find(item, after.get(key), own);
         if (found) return found.at(stepOf(key));
     }
     return undefined;
 }
 
-/* A position identifies an element only if no element has been removed or moved. */
-function findInArray(before, after) {
-    if (after.length < before.length) return undefined;
-    for (let i = 0; i < before.length; i++) {
-        const found = find(before[i], after[i]);
-        if (found) return hasMoved(before, after) ? undefined : found.at(stepOf(i));
+/* An object that was read is compared with its own stored value. A position identifies any other
+ * element only if no element has been removed or moved. */
+function findInArray(before, after, own) {
+    const stored = own && after.map((item) => own.get(item));
+    let hasPositions =
+        after.length >= before.length && !stored?.some((item, i) => item && item !== before[i]);
+    for (let i = 0; i < after.length; i++) {
+        const found = find(stored?.[i] ?? (hasPositions ? before[i] : undefined), after[i], own);
+        if (!found) continue;
+        if (stored?.[i] || !hasMoved(before, after)) return found.at(stepOf(i));
+        hasPositions = false;
     }
     return undefined;
 }
@@ -54,7 +79,7 @@ function hasMoved(before, after) {
     return newTexts.some((text, i) => text !== oldTexts[i] && left.has(text));
 }
 
-function find(before, after) {
+function find(before, after, own) {
     if (before === after) return undefined;
     const [from, to] = [typeof before, typeof after];
     if (from !== to)
@@ -63,9 +88,9 @@ function find(before, after) {
             : undefined;
     if (Number.isNaN(after) && Number.isFinite(before)) return changed("a finite number", "NaN");
     if (from !== "object") return undefined;
-    if (isPlainObject(before) && isPlainObject(after)) return findInObject(before, after);
-    if (Array.isArray(before) && Array.isArray(after)) return findInArray(before, after);
-    return types.isMap(before) && types.isMap(after) ? findInMap(before, after) : undefined;
+    if (isPlainObject(before) && isPlainObject(after)) return findInObject(before, after, own);
+    if (Array.isArray(before) && Array.isArray(after)) return findInArray(before, after, own);
+    return types.isMap(before) && types.isMap(after) ? findInMap(before, after, own) : undefined;
 }
 
 function findInMoved(value, originals) {
@@ -87,8 +112,10 @@ export function checkMoved(value, originals) {
 }
 
 /* Throws Mismatch if a place that exists in both values has changed its type. writeStored() must
- * accept both values. */
-export function checkTypes(before, after) {
-    const found = find(before, after);
+ * accept both values. `elements` is from elementsOf(), if the command has read `before`. */
+export function checkTypes(before, after, elements = undefined) {
+    const own = elements?.length > 0 ? new Map() : undefined;
+    if (own) collectElements(before, []).forEach((stored, i) => own.set(elements[i], stored));
+    const found = find(before, after, own);
     if (found) throw found;
 }

@@ -98,6 +98,33 @@ test("a row keeps its types when it moves", () => {
     assert.deepEqual(rows(box), {});
 });
 
+test("an object keeps its types when its array changes", () => {
+    const queue = () => [{ qty: "all" }, { qty: 10 }, { qty: true }];
+    const box = sandbox(define(() => ({ queue: queue(), t: table() })));
+    command(box, (s) => s.t.set(1, { queue: queue() }));
+    const changes = [
+        (owner) => owner.queue.shift(),
+        (owner) => owner.queue.pop(),
+        (owner) => owner.queue.push(owner.queue.shift()),
+        (owner) => owner.queue.unshift({ qty: null }),
+        (owner) => (owner.queue = owner.queue.filter(({ qty }) => qty !== "all")),
+    ];
+    for (const ownerOf of [(s) => s, (s) => s.t.get(1)])
+        for (const change of changes) {
+            const add = (n) => (s) => ((ownerOf(s).queue[1].qty += n), change(ownerOf(s)));
+            fails(() => command(box, add("5")), /queue\[\d\]\.qty would change from a number/);
+            command(box, add(5));
+            command(box, (s) => (ownerOf(s).queue = null));
+            command(box, (s) => (ownerOf(s).queue = queue()));
+        }
+    // Every element is changed or new, so only the identity of an object shows that it has moved.
+    command(box, ({ queue }) => {
+        queue.shift();
+        queue.push({ qty: 1 });
+        for (const item of queue) item.isSeen = true;
+    });
+});
+
 /* Returns what a program sees of an empty Map or table. */
 function useAsMap(map) {
     const seen = [Reflect.ownKeys(Map.prototype).filter((name) => !(name in map))];
