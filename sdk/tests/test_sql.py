@@ -278,6 +278,8 @@ def test_a_query_fails_instead_of_rounding_or_comparing_text(bank):
         "SELECT lag(balance) OVER (ORDER BY _key) > 5 FROM accounts",
         "SELECT (SELECT balance FROM accounts) > 5",
         "SELECT balance FROM accounts UNION SELECT 5 ORDER BY 1",
+        "SELECT 1, fee FROM accounts UNION SELECT 2, balance FROM accounts ORDER BY fee",
+        "SELECT 1 FROM (SELECT 5 AS n UNION ALL SELECT balance FROM accounts) WHERE n > 9",
         "WITH m(x) AS (SELECT max(balance) FROM accounts) SELECT x > 5 FROM m",
         "SELECT 1 FROM accounts WHERE json_extract(inside, '$.balance') < 1",
         "SELECT max(value) FROM accounts, json_each(inside)",

@@ -358,13 +358,20 @@ static enum verdict leave_parentheses(struct zn_uses *uses, struct expression *e
     return VERDICT_PASSED_ON;
 }
 
+/* The first result column has the number 1. */
+static unsigned long number_of_column(struct expression e)
+{
+    unsigned long number = 1;
+    for (const struct zn_token *token = e.first->clause; token < e.first; token++)
+        number += token->group == e.first->group && is(token, ",");
+    return number;
+}
+
 /* Whether ORDER BY refers to this result column by its number. A star may have any number. */
 static bool is_sorted_by_number(struct expression e)
 {
     struct zn_token *order = find_next(e.first, e.last, "ORDER");
-    unsigned long number = 1;
-    for (const struct zn_token *token = e.first->clause; token < e.first; token++)
-        number += token->group == e.first->group && is(token, ",");
+    const unsigned long number = number_of_column(e);
     for (struct zn_token *by = order ? order + 1 : nullptr; by; by = find_next(order, by + 1, ","))
         if (by[1].type == TOKEN_NUMBER &&
             (is_star(e.last) || strtoul(by[1].text.at, nullptr, 10) == number))
@@ -389,13 +396,29 @@ static bool is_renamed(const struct zn_token *open)
     return open && is(open - 1, "AS") && is(open - 2, ")");
 }
 
+/* The columns of a compound have the names that its first SELECT gives them. */
+static void mark_first_name(struct zn_uses *uses, struct expression e)
+{
+    struct zn_token *open = e.first->group;
+    struct zn_token *first = find_next(e.first, open ? open + 1 : uses->tokens, "SELECT");
+    struct zn_token *next = first;
+    for (unsigned long n = number_of_column(e); next && n > 0; n--)
+        next = find_next(first, next + 1, ", FROM WHERE UNION INTERSECT EXCEPT");
+    const struct zn_token *order = find_next(first, first, "ORDER");
+    const struct zn_token *group_end = open ? open->partner : uses->tokens + uses->tokens_n;
+    if (next && first != e.first->clause && is_name(next - 1))
+        mark(uses, next[-1].text, e.form, first, order ?: group_end);
+}
+
 /* The expression is a result column. */
 static enum verdict leave_select(struct zn_uses *uses, struct expression *e)
 {
     struct zn_token *select = e->first->clause;
     struct zn_token *open = select->group;
-    if (is_in_compound(uses, select))
+    if (is_in_compound(uses, select)) {
         e->form = detached(e->form);
+        mark_first_name(uses, *e);
+    }
     uses->has_text_table |= e->form != ZN_FORM_COLLATED && is_table(open);
 
     struct zn_token *name = e->last + 1 + is(e->last + 1, "AS");
