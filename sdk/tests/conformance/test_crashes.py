@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from support import env
 from support.wait import wait_until
 
 from .harness import CallError, Driver, op
@@ -125,6 +126,22 @@ def test_the_command_line_stops_too_when_a_follower_forwards_its_call(mesh, lang
     supervisor.until(lambda: send.code is not None)
     assert send.wait() == 5 and send.err.matching("two processes have crashed")
     supervisor.assert_two_deaths()
+
+
+@pytest.mark.limit(300)
+@pytest.mark.parametrize("language", ["python"])
+def test_the_command_line_stops_too_when_its_call_crashes_the_relay(mesh, language):
+    """With --data, all connections of the command pass through the leader, and end with it. The
+    command chooses its route by the latencies, so the call is made several times."""
+    supervisor = Supervisor(mesh, language, NAMES)
+    for _ in range(5):
+        supervisor.deaths_n = 0
+        added = mesh.zmqnet("send", "--ordered", "--json", "-t", "60s", body_of(ADD))
+        relay = ["--data", mesh.dir / added.json["leader"]]
+        send = mesh.spawn(env.ZMQNET, "send", "--ordered", *relay, "-t", "40s", body_of(op.die()))
+        supervisor.until(lambda: send.code is not None)
+        assert send.wait() == 5 and send.err.matching("two processes have crashed")
+        supervisor.assert_two_deaths()
 
 
 @pytest.mark.limit(120)

@@ -39,6 +39,21 @@ static enum fate fate_of(const struct zn_mesh *m, uint64_t process)
     return is_cut ? CUT : GONE;
 }
 
+static uint64_t *least_needed(const struct zn_mesh *m, struct zn_exposure *exposure)
+{
+    uint64_t *least = &exposure->processes[0];
+    for (uint32_t i = 1; i < ZN_CRASHES_MAX; i++)
+        if (fate_of(m, exposure->processes[i]) < fate_of(m, *least))
+            least = &exposure->processes[i];
+    return least;
+}
+
+static void add(const struct zn_mesh *m, struct zn_exposure *exposure, uint64_t process)
+{
+    if (!zn_exposure_add(exposure, process))
+        *least_needed(m, exposure) = process;
+}
+
 void zn_crashes_review_calls(struct zn_mesh *m)
 {
     for (uint32_t slot = 0; zn_is_client(m) && slot < m->calls.fresh; slot++) {
@@ -48,12 +63,33 @@ void zn_crashes_review_calls(struct zn_mesh *m)
     }
 }
 
+/* Rule 6. A call is under way if a process that has not crashed has it. */
+static void expose_to_relay(struct zn_mesh *m)
+{
+    for (uint32_t slot = 0; slot < m->calls.fresh; slot++) {
+        struct zn_call *c = &m->calls.at[slot];
+        if (c->state == ZN_CALL_OPEN &&
+            zn_exposure_count(&c->exposure) > zn_crashes_count(m, &c->exposure))
+            add(m, &c->exposure, m->crashes.relay);
+    }
+}
+
 void zn_crashes_note(struct zn_mesh *m, uint64_t process)
 {
     if (process == 0 || is_noted(&m->crashes, process))
         return;
     m->crashes.processes[m->crashes.n++ % ZN_CRASHED_PROCESSES_MAX] = process;
+    if (process == m->crashes.relay)
+        expose_to_relay(m);
     zn_crashes_review_calls(m);
+}
+
+void zn_crashes_refused(struct zn_mesh *m, int peer, bool is_reported)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    bool is_own_address = !m->limits.is_relayed || p->incarnation == m->crashes.relay;
+    if (p->is_cut && (is_own_address || is_reported))
+        zn_crashes_note(m, p->incarnation);
 }
 
 struct zn_exposure zn_crashes_last(const struct zn_mesh *m)
@@ -85,21 +121,6 @@ struct zn_exposure zn_crashes_among(const struct zn_mesh *m, const struct zn_exp
 }
 
 /* ---- the exposure of one call ---- */
-
-static uint64_t *least_needed(const struct zn_mesh *m, struct zn_exposure *exposure)
-{
-    uint64_t *least = &exposure->processes[0];
-    for (uint32_t i = 1; i < ZN_CRASHES_MAX; i++)
-        if (fate_of(m, exposure->processes[i]) < fate_of(m, *least))
-            least = &exposure->processes[i];
-    return least;
-}
-
-static void add(const struct zn_mesh *m, struct zn_exposure *exposure, uint64_t process)
-{
-    if (!zn_exposure_add(exposure, process))
-        *least_needed(m, exposure) = process;
-}
 
 bool zn_crashes_admit(const struct zn_mesh *m, struct zn_exposure exposure, int peer)
 {

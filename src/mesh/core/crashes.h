@@ -17,6 +17,9 @@
  *   5. The exposure of a call that fails is remembered for a while, and passes to a retry of the
  *      same append, or to a repeat of the same query. That is how a watch is bounded. Only a query
  *      that was stopped is forgotten at once, because its repeat is a new call.
+ *   6. A relayed client (mesh/loop/relay.h) loses all connections when its relay ends. A socket
+ *      that refuses then says nothing about the other processes. The answers of rule 4 are lost
+ *      too, so a relay that crashes joins the exposure of every call that was under way.
  *
  * isolation.h applies these rules to the calls of a client, mesh/loop/long_polls.c to blocking
  * queries, and log/calls to the calls that a replica passes on.
@@ -33,6 +36,7 @@ struct zn_log_response;
 struct zn_crashes {
     uint64_t processes[ZN_CRASHED_PROCESSES_MAX]; /* a ring of those that have crashed last */
     uint64_t n;                                   /* how many were ever added to the ring */
+    uint64_t relay; /* the last process known to relay this client's connections, or 0 */
     struct zn_remembered_exposure {
         uint64_t key, until_us;
         struct zn_exposure exposure;
@@ -41,6 +45,8 @@ struct zn_crashes {
 
 /* Records a crash, and lets the open calls follow. A crash may be recorded repeatedly. */
 void zn_crashes_note(struct zn_mesh *m, uint64_t process);
+/* A dial of the peer was refused. `is_reported` means that the relay has dialled, and says so. */
+void zn_crashes_refused(struct zn_mesh *m, int peer, bool is_reported);
 /* Has the calls with an exposure examined again, because the fate of a process has changed. */
 void zn_crashes_review_calls(struct zn_mesh *m);
 /* Returns an exposure that contains only the last process that has crashed. */

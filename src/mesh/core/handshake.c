@@ -48,10 +48,14 @@ void zn_handshake_begin(struct zn_mesh *m, int peer)
 
 void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer)
 {
-    if (peer < 0)
-        hello(m, to, ZN_SINGLE, "");
-    else
-        zn_reachability_attach(m, hello(m, to, ZN_BOUNCE, m->peers[peer].name));
+    zn_reachability_attach(m, hello(m, to, ZN_BOUNCE, m->peers[peer].name));
+}
+
+void zn_handshake_accept_client(struct zn_mesh *m, zn_return_address to, bool is_local)
+{
+    struct zn_msg *msg = hello(m, to, ZN_SINGLE, "");
+    if (is_local)
+        msg->abilities |= ZN_ABILITY_RELAYS;
 }
 
 void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,

@@ -7,8 +7,10 @@
 
 /* Sends our HELLO on the connection that we dialled. */
 void zn_handshake_begin(struct zn_mesh *m, int peer);
-/* Sends the answer that accepts a HELLO. `peer` is -1 for a client. */
+/* Sends the answer that accepts the HELLO of a replica. */
 void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer);
+/* The same for a client. `is_local` means that the client has connected to the local socket. */
+void zn_handshake_accept_client(struct zn_mesh *m, zn_return_address to, bool is_local);
 void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
                          enum zmqnet_cause cause);
 /* Validates a HELLO, or the answer to our HELLO. Returns the cause for refusing it, or

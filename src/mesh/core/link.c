@@ -36,6 +36,7 @@
 
 #include "base/units.h"
 #include "mesh/core/actions.h"
+#include "mesh/core/crashes.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/failure_detector.h"
 #include "mesh/core/handshake.h"
@@ -419,6 +420,8 @@ static void dial_failed(struct zn_mesh *m, int peer, enum zmqnet_cause cause)
         accept_late(m, peer); /* rule 3 */
         return;
     }
+    if (cause == ZMQNET_CAUSE_REFUSED)
+        zn_crashes_refused(m, peer, p->link.state == ZN_LINK_HELLO_SENT);
     if (p->link.state == ZN_LINK_HELLO_SENT)
         dial_again(m, peer);
     if (cause != ZMQNET_CAUSE_NONE)
@@ -449,6 +452,8 @@ void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
     if (fault == ZMQNET_CAUSE_NONE) {
         bool hello_predates_drain = p->link.drain_ping_seq != 0; /* and so did not say `closing` */
         open_on(m, peer, m->link_connections[peer], msg->incarnation, msg->id.seq, msg->closing);
+        if (m->limits.is_relayed && (msg->abilities & ZN_ABILITY_RELAYS))
+            m->crashes.relay = msg->incarnation;
         if (hello_predates_drain)
             zn_link_announce_drain(m, peer);
         return;

@@ -297,6 +297,7 @@ struct zn_mesh_config {
     int self;                  /* index of this replica; -1: a client */
     /* Client only: the index of the one replica that coordinates all calls; -1: any replica may. */
     int via;
+    bool is_relayed; /* client only: one replica relays all connections (mesh/loop/relay.h) */
     /* Identifies this run of the node: random, never 0, and new at each start. It is also the
      * origin of the node's message ids. */
     uint64_t incarnation;

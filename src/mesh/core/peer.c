@@ -71,8 +71,6 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
     p->cause = cause;
     p->is_stopping |= to == ZMQNET_STATE_CLOSING || cause == ZMQNET_CAUSE_LEFT;
     p->is_cut |= to == ZMQNET_STATE_CONNECTING && !p->is_stopping;
-    if (p->is_cut && cause == ZMQNET_CAUSE_REFUSED)
-        zn_crashes_note(m, p->incarnation);
     if (p->state == to)
         return;
     assert(states[p->state].transitions & (1u << to));

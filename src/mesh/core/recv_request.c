@@ -535,7 +535,7 @@ static void serve_hello(struct zn_mesh *m, zn_return_address from, const struct 
         zn_link_hello(m, peer, from, msg, who->proof == ZN_PROOF_REPLICA);
         return;
     }
-    zn_handshake_accept(m, from, -1);
+    zn_handshake_accept_client(m, from, who->proof == ZN_PROOF_LOCAL);
     if (msg->incarnation == zn_id_proved(msg->secret)) {
         struct zn_action *a = zn_actions_emit(m, ZN_ACT_PROVE);
         a->connection = zn_return_connection(from);

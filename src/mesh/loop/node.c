@@ -135,6 +135,7 @@ static int mesh_open(zmqnet_node *node)
         .peers = node->peers,
         .self = node->self,
         .via = node->via,
+        .is_relayed = node->data_dir && !*node->local_replica,
         /* Never the origin of a client with proof. */
         .incarnation = zn_id_unproved(0, zn_rand_incarnation()),
         .seed = zn_rand_incarnation(),

@@ -22,8 +22,8 @@
 #define ZN_ABILITY_ENDED 2u
 #define ZN_ABILITIES (ZN_ABILITY_PINGED | ZN_ABILITY_ENDED)
 /* These two are used only on the local socket (mesh/loop/relay.h). With the first, a client asks
- * for nothing but the peers file. With the second, a replica refuses a HELLO for one of its peers,
- * and `code` says why that peer is down. */
+ * for nothing but the peers file. The second marks the answers of the relay itself to a HELLO. If
+ * it refuses a HELLO for one of its peers, `code` says why that peer is down. */
 #define ZN_ABILITY_ASKS_PEERS 4u
 #define ZN_ABILITY_RELAYS 8u
 
