@@ -36,6 +36,6 @@ function findCommand() {
     return require("node:fs").existsSync(bundled) ? bundled : "zmqnet";
 }
 
-const addonPath = `${__dirname}/zmqnet.node`;
+const findAddon = () => `${__dirname}/zmqnet.node`;
 
-module.exports = { addon, addonPath, findCommand };
+module.exports = { addon, findAddon, findCommand };

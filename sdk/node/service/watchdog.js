@@ -7,7 +7,7 @@
  */
 import { createRequire } from "node:module";
 import { Worker, isMainThread } from "node:worker_threads";
-import { addonPath } from "../addon.cjs";
+import { findAddon } from "../addon.cjs";
 import { printError } from "../errors.js";
 
 const OVERDUE_SECONDS = 15;
@@ -50,7 +50,7 @@ export const hasDebugger = () => isInspectedWorker || Boolean(inspector && inspe
 export function watchAttempt(ms) {
     if (hasDebugger()) return () => {};
     if (!thread) {
-        const workerData = { shared, addonPath };
+        const workerData = { shared, addonPath: findAddon() };
         thread = new Worker(THREAD, { eval: true, workerData, execArgv: [], env: {} });
         thread.on("error", (error) => printError("the watchdog has failed:", error)).unref();
     }
