@@ -356,7 +356,16 @@ def test_calls_count_once_while_replicas_are_killed(mesh, start):
         replicas.update({name: start(name=name, data_dir=name) for name in killed})
         for name in killed:
             assert replicas[name].ready().command(add("tea"), key="k") == 1
-        assert [client.receive() for _ in expected[1:]] == list(expected[1:])
+        counts = {expected[0]}
+        for _ in expected[1:]:
+            try:
+                count = client.receive()
+            except CallError as error:  # the call was in two of the processes, and may have run
+                assert len(killed) > 1 and "two processes have crashed" in error.text
+                counts |= {n + 1 for n in counts}
+            else:
+                assert count - 1 in counts
+                counts = {count}
         calls_n = expected[-1]
 
 

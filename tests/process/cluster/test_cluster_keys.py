@@ -69,6 +69,7 @@ def test_a_grant_has_only_its_right_and_overwrites_nothing():
     with Cluster(1) as cluster:
         cluster.create("alpha")
         cluster.operate("grant", "web", "web.json", "--may", "status")
+        assert cluster.at("alpha", "wait", "--log", "-t", "50s").code == 0
         assert as_client(cluster, "status").code == 0
         assert as_client(cluster, "send", "--ordered", "one").code != 0
         before = (cluster.dir / "web.json").read_text()
