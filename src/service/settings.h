@@ -10,6 +10,7 @@
  *   pool.c       the threads that run the tasks of a service in C
  *   driver.c     connects the service core (core/) to a log
  *   rollout_driver.c  the part of the driver that upgrades the service
+ *   suspect.c    the file in which the driver notes the running function
  *   settings.c   the defaults and the environment variables
  *   backup.c     loads the records of a backup, or of a replica that is not running
  *   directory.c  the directory of a service
