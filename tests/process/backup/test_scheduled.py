@@ -134,7 +134,8 @@ def tmpfs(path, mib):
 @pytest.mark.needs("mounts")
 @pytest.mark.parametrize("directory", ["disk/backups", "backups"])
 def test_backups_leave_the_space_that_the_log_needs(directory):
-    with Log(1) as log, tmpfs(log.dir / "disk", 64) as disk:
+    """The first backup must fit even if the log has already taken a snapshot."""
+    with Log(1) as log, tmpfs(log.dir / "disk", 96) as disk:
         log.names = ("alpha",)
         counter = log.spawn(
             build.program("padded_service.c"),
@@ -152,7 +153,7 @@ def test_backups_leave_the_space_that_the_log_needs(directory):
             return len(list((log.dir / directory).glob("*.backup")))
 
         if directory == "backups":
-            wait_until(lambda: backups_n() > 8, 60, "the backups exceed the disk of the log")
+            wait_until(lambda: backups_n() > 12, 60, "the backups exceed the disk of the log")
         else:
             wait_until(
                 lambda: backups_n() and status_of(log, "alpha")["backup_overdue"], 60, "overdue"
