@@ -50,6 +50,20 @@ static void store_and_die(volatile char *mapping)
     raise(SIGKILL);
 }
 
+TEST(a_store_outlives_its_process)
+{
+    begin();
+    assert_true(WIFSIGNALED(in_child(SIG_DFL, store_and_die)));
+    char *mapping = zn_mapping_open(directory, "note");
+    assert_int_equal(mapping[7], 'x');
+    zn_mapping_close(mapping);
+    struct stat file;
+    assert_int_equal(stat(path, &file), 0);
+    assert_int_equal(file.st_mode & 0777, 0600);
+    end();
+}
+
+#ifndef __SANITIZE_ADDRESS__ /* which keeps SIGBUS for itself in our runs */
 static void truncate_and_store(volatile char *mapping)
 {
     if (truncate(path, 0) != 0)
@@ -64,19 +78,6 @@ static void fault_elsewhere(volatile char *mapping)
 }
 
 static void exit_with_3(int) { _exit(3); }
-
-TEST(a_store_outlives_its_process)
-{
-    begin();
-    assert_true(WIFSIGNALED(in_child(SIG_DFL, store_and_die)));
-    char *mapping = zn_mapping_open(directory, "note");
-    assert_int_equal(mapping[7], 'x');
-    zn_mapping_close(mapping);
-    struct stat file;
-    assert_int_equal(stat(path, &file), 0);
-    assert_int_equal(file.st_mode & 0777, 0600);
-    end();
-}
 
 TEST(a_truncated_file_does_not_end_the_process)
 {
@@ -93,6 +94,7 @@ TEST(other_faults_reach_the_disposition_of_the_program)
     assert_int_equal(WEXITSTATUS(in_child(exit_with_3, fault_elsewhere)), 3);
     end();
 }
+#endif
 
 TEST(a_file_that_cannot_be_mapped_is_only_an_error)
 {
