@@ -89,6 +89,7 @@ enum function { FIRE, KEYED, SHORT_TASK, LONG_TASK, TICK, FUNCTIONS };
 
 /* What is known of a log at one replica. */
 static struct replica {
+    struct zmqnet_function declared[FUNCTIONS];
     uint32_t running_n[FUNCTIONS]; /* in the present process */
     /* In its store. An item that waits for an operator or for a far future is not pending. */
     uint32_t pending_n, suspended_n;
@@ -738,16 +739,38 @@ void sim_work_check_records(const struct sim_host_log *log, zmqnet_txn *txn)
 
 /* ---- the process ---- */
 
-int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
+struct zmqnet_core_options sim_work_begin(struct sim_host_log *log)
 {
-    const struct sim_plan *plan = sim_world.plan;
-    struct zmqnet_function declared[FUNCTIONS];
-    memcpy(declared, functions, sizeof declared);
-    declared[TICK].interval_ms = plan->periodic_ms;
+    struct replica *replica = replica_of(log);
+    *replica = (struct replica){};
+    struct zmqnet_function *declared = replica->declared;
+    memcpy(declared, functions, sizeof functions);
+    declared[TICK].interval_ms = sim_world.plan->periodic_ms;
     uint32_t since = sim_since_of(sim_release_at(log)->version);
     declared[FIRE].since = declared[KEYED].since = declared[SHORT_TASK].since = since;
-    *replica_of(log) = (struct replica){0};
-    const struct zmqnet_core_options options = {.functions = declared, .functions_n = FUNCTIONS};
+    return (struct zmqnet_core_options){
+        .functions = declared,
+        .functions_n = FUNCTIONS,
+        .key_lifetime_ms = KEY_LIFETIME_US / ZN_MS,
+    };
+}
+
+void sim_work_shrink_limits(struct zn_task_pool *pool)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    struct zn_core_limits *limits = &zn_service_driver_release(zn_task_pool_driver(pool))->limits;
+    if (plan->work_batch != 0)
+        limits->batch_max = limits->scan_max = plan->work_batch;
+    if (plan->keys_max != 0)
+        limits->keys_bytes_max = plan->keys_max * KEY_BYTES;
+    limits->backoff_max_us = ZN_SECOND;
+    limits->postponement_us = ZN_SECOND / 2;
+    limits->key_sweep_us = ZN_SECOND / 4;
+}
+
+int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
+{
+    const struct zmqnet_core_options options = sim_work_begin(log);
     int rc = zn_task_pool_open_undescribed(&log->now.pool, &options, diag);
     if (rc != 0)
         return rc;
@@ -755,17 +778,10 @@ int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
     rc = sim_rollouts_describe(log, release, diag);
     if (rc != 0)
         return rc;
+    release->limits.key_lifetime_us = options.key_lifetime_ms * ZN_MS;
     if (log->number > 0)
         zn_task_pool_set_sibling(log->now.pool, log[-1].now.pool);
-    struct zn_core_limits *limits = &release->limits;
-    if (plan->work_batch != 0)
-        limits->batch_max = limits->scan_max = plan->work_batch;
-    if (plan->keys_max != 0)
-        limits->keys_bytes_max = plan->keys_max * KEY_BYTES;
-    limits->backoff_max_us = ZN_SECOND;
-    limits->postponement_us = ZN_SECOND / 2;
-    limits->key_lifetime_us = KEY_LIFETIME_US;
-    limits->key_sweep_us = ZN_SECOND / 4;
+    sim_work_shrink_limits(log->now.pool);
     return zn_task_pool_attach(log->now.pool, log->raft, false, diag);
 }
 

@@ -16,6 +16,13 @@
 
 /* ---- in a replica's process ---- */
 
+/* Resets what is known of the replica, and returns the options that declare the program's
+ * functions. They stay valid until the next call for the same replica. */
+struct zmqnet_core_options sim_work_begin(struct sim_host_log *log);
+/* Lowers the core's limits, so that a short run reaches them. Call it before the pool is
+ * attached. */
+void sim_work_shrink_limits(struct zn_task_pool *pool);
+
 /* These do for the core what zmqnet_service_open() and zmqnet_service_close() do. Call them after
  * opening a log, before closing the logs, and after closing them. */
 int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag);
