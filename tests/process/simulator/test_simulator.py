@@ -105,6 +105,26 @@ def test_a_plan_that_misses_its_goal_fails(tmp_path):
     )
 
 
+# ---- known defects ----
+
+KNOWN_DEFECTS = sorted((ROOT / "tests/sim/system/known_defects").glob("*.txt"))
+
+
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("plan", KNOWN_DEFECTS, ids=lambda plan: plan.stem)
+def test_a_known_defect_fails_its_check(plan):
+    """Any other failure is a new defect, and a plan that passes is no longer a known defect."""
+    expected = re.search(r"(?m)^# Fails ([a-z-]+): (.+)$", plan.read_text())
+    assert expected, "the plan needs a line `# Fails CHECK: PART OF THE MESSAGE`"
+    check, text = expected.groups()
+    done = simulate("run", plan, "--strict", "--seeds", "30", "--first", "--jobs", "1")
+    assert done.returncode != 0, "if the defect is fixed, move the plan to tests/sim/system"
+    assert re.search(rf"(?m)^seed \d+ FAILED: {check}: .*{re.escape(text)}", done.stdout), (
+        done.stdout + done.stderr
+    )
+    pytest.xfail(f"{check}: {text}")
+
+
 # ---- soaks ----
 
 
