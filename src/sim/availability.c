@@ -4,7 +4,6 @@
 #include "base/units.h"
 #include "sim/verdict.h"
 
-#define CALM_US (5 * ZN_SECOND)
 #define ELECTION_MS 1000 /* a planned leadership transfer may take this long */
 #define DELAYS_MAX 30    /* syncs and packets for one call; one in their tail counts tenfold */
 
@@ -23,14 +22,6 @@ bool sim_availability_is_ready(const struct sim_host_log *at)
     return true;
 }
 
-static bool was_calm_before(uint64_t time_us)
-{
-    uint64_t calm_us = sim_max(sim_world.faults_until_us, sim_world.disturbed_us);
-    SIM_EACH_REPLICA (replica)
-        calm_us = sim_max(calm_us, replica->machine->faults.delays_until_us);
-    return !sim_world.in_recipe && calm_us + CALM_US <= time_us;
-}
-
 static bool is_load_moderate(void)
 {
     const struct sim_plan *plan = sim_world.plan;
@@ -40,14 +31,11 @@ static bool is_load_moderate(void)
 
 void sim_availability_set_load(enum sim_load load)
 {
-    if (!is_load_moderate())
-        sim_world.disturbed_us = sim_now_us();
     sim_world.load = load;
-}
-
-bool sim_availability_is_calm_since(uint64_t time_us)
-{
-    return was_calm_before(time_us) && is_load_moderate();
+    if (is_load_moderate())
+        sim_excuse_end(SIM_REASON_OVERLOAD, nullptr);
+    else
+        sim_excuse(SIM_REASON_OVERLOAD, nullptr, SIM_UNTIL_ENDED);
 }
 
 bool sim_availability_suffices(uint32_t timeout_ms)
@@ -56,16 +44,11 @@ bool sim_availability_suffices(uint32_t timeout_ms)
     return timeout_ms >= ELECTION_MS + DELAYS_MAX * (plan->sync_us + plan->latency_us) / ZN_MS;
 }
 
-bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
-{
-    return was_calm_before(begun_us) && is_load_moderate() && sim_availability_suffices(timeout_ms);
-}
-
 void sim_availability_await_calm(void)
 {
     if (!is_load_moderate())
         sim_availability_set_load(SIM_LOAD_NO_CALLS);
     struct sim_wait wait = sim_wait_for(NULL);
-    while (!was_calm_before(sim_now_us()))
+    while (sim_is_excused(SIM_CLAUSE_CALLS, nullptr, sim_now_us()))
         sim_keep_waiting(&wait, "processes keep restarting without a fault");
 }

@@ -3,13 +3,10 @@
  * Which calls must succeed. The other checks accept any honest outcome, so a library that answered
  * every call with "unknown" would pass them. A call must succeed if all of this is true:
  *
- *   - The cluster was calm for some seconds before the call began, and stayed calm until the call
- *     ended. Calm means that no fault is active, no recipe runs, and no process starts or stops.
- *     A replica's disk call or packet that a fault has delayed counts as that fault until the call
- *     returns or the packet arrives.
+ *   - No excuse has suspended SIM_CLAUSE_CALLS since the call began (excuses.h). The cluster is
+ *     then called calm.
  *   - The caller's replica reported ready when the call began. For a client, all replicas did.
- *   - The load is moderate, and the timeout is long enough for the hardware of the plan. That is
- *     at least one second.
+ *   - The timeout is long enough for the hardware of the plan. That is at least one second.
  *
  * workload.c exempts three kinds of calls:
  *
@@ -26,15 +23,10 @@
 /* Returns whether the caller's replica is ready, or for a client whether all replicas are ready.
  * Call this when a call begins. */
 bool sim_availability_is_ready(const struct sim_host_log *at);
-/* Changes the load. The end of an overload counts as a disturbance, because its backlog remains. */
+/* Changes the load, and begins or ends the excuse for an overload. */
 void sim_availability_set_load(enum sim_load load);
-/* Returns whether the cluster has been calm since before this time, under a moderate load. */
-bool sim_availability_is_calm_since(uint64_t time_us);
 /* Returns whether a timeout is long enough for the hardware of the plan. */
 bool sim_availability_suffices(uint32_t timeout_ms);
-/* Returns whether the cluster was calm for the whole call, the load was moderate, and the timeout
- * was long enough. Call this when the call ends. */
-bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);
 /* Waits until the cluster has been calm for so long that calls must succeed. If the load is not
  * moderate, stops the load first. Call this at the console, after the last fault. */
 void sim_availability_await_calm(void);

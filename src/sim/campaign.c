@@ -12,6 +12,7 @@
 
 #include "base/parse.h"
 #include "base/units.h"
+#include "sim/excuse_report.h"
 #include "sim/runner.h"
 #include "sim/shrink.h"
 
@@ -39,6 +40,7 @@ struct tally {
     uint32_t failed_seed; /* the lowest one */
     struct sim_outcome failure;
     struct sim_sometimes sometimes;
+    struct sim_excuse_times excuses;
 };
 
 /* ---- the command line ---- */
@@ -174,6 +176,7 @@ static void count(const struct campaign *c, struct tally *t, uint32_t seed,
     t->virtual_us += outcome.virtual_us;
     t->skipped_recipes_n += outcome.skipped_recipes_n;
     sim_sometimes_add(&t->sometimes, &outcome.sometimes);
+    sim_excuse_report_add(&t->excuses, &outcome.excuses);
     if (outcome.failed == SIM_CHECK_NONE) {
         t->passed++;
         return;
@@ -321,8 +324,10 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
         count(&c, &tally, c.seed, run_aloud(&c, &plan));
     }
     bool is_cut_short = c.first && tally.failed > 0;
-    if (subject->is_built_in && c.seeds > 1 && (!c.file || c.verbose) && !is_cut_short)
+    if (subject->is_built_in && c.seeds > 1 && (!c.file || c.verbose) && !is_cut_short) {
+        sim_excuse_report_print(&tally.excuses, tally.virtual_us);
         sim_sometimes_print(&tally.sometimes);
+    }
     print_goals(&c, &tally);
     if (subject->is_built_in)
         print_speed(&c, &tally);

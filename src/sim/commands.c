@@ -366,7 +366,7 @@ static int find_stalled_log(struct baseline *before, uint64_t *failures_n)
     int stalled = -1;
     *failures_n = 0;
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        if (sim_now_us() < sim_world.faults_until_us)
+        if (sim_is_excused(SIM_CLAUSE_STALLS, nullptr, sim_now_us()))
             before->failures[log] = sim_workload_failed_appends(log);
         uint64_t n = sim_workload_failed_appends(log) - before->failures[log];
         if (sim_history_length(log) == before->lengths[log] && n >= *failures_n) {
@@ -572,8 +572,7 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
         last = back_up_by_name(client, replica, log, has_leader, force, why);
     console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = 0;
     /* Elections and overload need no fault. But no snapshot may then be lost, or be refused. */
-    bool is_calm =
-        sim_world.faults_until_us == 0 || sim_world.faults_until_us + AFTERMATH_US < begun_us;
+    bool is_calm = !sim_is_excused(SIM_CLAUSE_BACKUPS, replica, begun_us);
     bool is_refused = why->code == ZMQNET_EPROTO || (has_leader && why->code == ZMQNET_ESTATE);
     if (last == 0 && is_calm && is_refused)
         SIM_FAIL(LIVENESS, replica, "log %u: a backup fails without a fault: %s", log, why->text);

@@ -75,7 +75,7 @@ void sim_deploy_forget_state(struct sim_host_log *log)
     log->state = (struct sim_state){0};
     log->durable = (struct sim_state){0};
     log->is_diverged = false;
-    log->has_later_image = false;
+    sim_excuse_end(SIM_REASON_LATER_IMAGE, log->host);
     log->has_lost_appends = false;
     log->spoils_index = 0;
     log->is_foreign = false;

@@ -87,7 +87,8 @@ static void check_prefix(const struct sim_host_log *at, const struct sim_state *
 
 void sim_history_state(const struct sim_host_log *at, const struct sim_state *state)
 {
-    bool has_lost = at->has_later_image && !is_prefix(&histories[at->number], state);
+    bool has_lost = !is_prefix(&histories[at->number], state) &&
+                    sim_is_excused(SIM_CLAUSE_HISTORY, at->host, sim_now_us());
     at->host->logs[at->number].has_lost_appends = has_lost;
     if (!has_lost)
         check_prefix(at, state);
@@ -108,7 +109,8 @@ void sim_history_applied(const struct sim_host_log *at, struct sim_append *appen
 {
     struct history *history = &histories[at->number];
     uint64_t position = at->state.length;
-    at->host->logs[at->number].has_lost_appends |= at->has_later_image && append->is_lost;
+    at->host->logs[at->number].has_lost_appends |=
+        append->is_lost && sim_is_excused(SIM_CLAUSE_HISTORY, at->host, sim_now_us());
     if (at->has_lost_appends)
         return;
     if (append->never)

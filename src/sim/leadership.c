@@ -50,7 +50,7 @@ void sim_leadership_told(struct sim_host_log *at, uint64_t term)
                  at->now.told_term);
     if (term != 0 && at->now.refused_index != 0)
         SIM_FAIL(LEADERSHIP, at->host, "is told to lead after `apply` has stopped");
-    if (term != 0 && !at->host->has_old_log) /* the terms of two logs cannot be compared */
+    if (term != 0 && !sim_is_excused(SIM_CLAUSE_FENCING, at->host, sim_now_us()))
         check_fencing(at, term);
     at->now.told_term = term;
     at->now.deposed_n = 0;

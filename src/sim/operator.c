@@ -199,6 +199,8 @@ void sim_operator_start_cluster(void)
     else if (plan->rival_file != 0 && plan->members >= 3)
         recipe = sim_recipe_start_with_rival_file;
     sim_world.in_recipe = recipe != sim_finish_recipe;
+    if (sim_world.in_recipe)
+        sim_excuse(SIM_REASON_RECIPE, nullptr, SIM_UNTIL_ENDED);
     recipe_thread = sim_thread_start(recipe, NULL);
 }
 
@@ -219,6 +221,7 @@ void sim_operator_begin(const struct sim_step *step)
     sim_world.recipe = *step;
     sim_world.recipe.target = host->number;
     sim_world.in_recipe = true;
+    sim_excuse(SIM_REASON_RECIPE, nullptr, SIM_UNTIL_ENDED);
     sim_availability_set_load(sim_world.plan->idle_recipes);
     sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
     recipe_thread = sim_thread_start(recipe_main, host);

@@ -225,7 +225,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     body->entry_id = entry->id;
     body->entry_index = entry->index;
     sim_history_applied(log, &body->append);
-    if (!is_of_backup && !log->host->has_old_log)
+    if (!is_of_backup && !sim_is_excused(SIM_CLAUSE_APPLIED_TIME, log->host, sim_now_us()))
         sim_history_time(log, entry);
     log->reply = reply_of(log);
     *reply = &log->reply;

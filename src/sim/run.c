@@ -53,6 +53,16 @@ static void *console_main(void *unused)
     sim_verdict_pass();
 }
 
+static void excuse_settings(const struct sim_plan *plan)
+{
+    if (!sim_world.subject->is_built_in)
+        sim_excuse(SIM_REASON_USER_PROGRAM, nullptr, SIM_UNTIL_ENDED);
+    if (plan->preempt_one_in != 0)
+        sim_excuse(SIM_REASON_PREEMPTION, nullptr, SIM_UNTIL_ENDED);
+    if (plan->managed)
+        sim_excuse(SIM_REASON_SEVERAL_CLUSTERS, nullptr, SIM_UNTIL_ENDED);
+}
+
 void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
              struct sim_outcome *outcome)
 {
@@ -85,6 +95,8 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     sim_verdict_open(outcome, options->is_strict);
     sim_events_open(plan->seed);
     sim_world_open(&fitted);
+    excuse_settings(&fitted);
+    sim_availability_set_load(SIM_LOAD_FULL);
     sim_process_start(sim_world.console,
                       fitted.managed ? sim_world.subject->console_main : console_main, NULL);
     for (;;)

@@ -114,30 +114,17 @@ int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64
 
 /* ---- what the library reports ---- */
 
-#define GIVE_UP_US (5 * ZN_SECOND) /* from a failed call to the exit that it causes */
-
-/* A failed call excuses only a prompt exit. Any fault of the machine may delay that exit. */
-static bool has_recent_error(const struct sim_host *host)
-{
-    const struct sim_faults *faults = &host->machine->faults;
-    uint64_t since_us = host->now.process->injected_error_us;
-    if (since_us == 0)
-        return false;
-    for (size_t i = 0; i < SIM_FAULTS; i++)
-        since_us = sim_max(since_us, faults->until_us[i]);
-    since_us = sim_max(since_us, faults->earlier_slow_callbacks_until_us);
-    uint64_t last_calls_us = faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS +
-                             faults->amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
-    return sim_now_us() < since_us + last_calls_us + GIVE_UP_US;
-}
-
 void sim_service_give_up(struct sim_host *host, int code, const char *text)
 {
-    bool has_found_damage = host->may_load_damage && code == ZMQNET_EPROTO;
-    bool is_removed = code == ZMQNET_ENOPEER && (!host->listing.listed || host->is_listed_again);
+    enum sim_clause clause = SIM_CLAUSE_NO_EXIT;
+    if (code == ZMQNET_EPROTO)
+        clause = SIM_CLAUSE_NO_DAMAGE_EXIT;
+    else if (code == ZMQNET_ENOPEER)
+        clause = SIM_CLAUSE_NO_UNLISTED_EXIT;
+    bool is_removed = code == ZMQNET_ENOPEER && !host->listing.listed;
     if (host->gave_up != code)
         sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
-    if (!has_recent_error(host) && !has_found_damage && !host->may_give_up && !is_removed)
+    if (!is_removed && !sim_is_excused(clause, host, sim_now_us()))
         SIM_FAIL(GIVES_UP, host, "%s", text);
     host->gave_up = code;
     sim_service_terminate(host);
@@ -163,8 +150,8 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     struct sim_host *host = log->host;
     sim_program_enter(log, "on_event");
     sim_note(SIM_STORY, host->name, "reports: %s", event->text);
-    bool is_false_divergence =
-        event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_world.may_differ && !log->has_later_image;
+    bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGED &&
+                               !sim_is_excused(SIM_CLAUSE_NO_DIVERGENCE, host, sim_now_us());
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
     /* A shard's events come in no order with its callbacks. */
@@ -239,7 +226,7 @@ static void check_space(struct sim_host_log *log, const struct zmqnet_raft_statu
 static void note_conflict(struct sim_host_log *log, const struct zmqnet_raft_status *status)
 {
     log->now.is_in_conflict = status->conflict;
-    if (status->conflict && !sim_world.has_unrelated_logs)
+    if (!sim_is_excused(SIM_CLAUSE_NO_CONFLICT, log->host, sim_now_us()) && status->conflict)
         SIM_FAIL(FALSE_ALARM, log->host, "log %u: reports an unrelated log", log->number);
     if (status->conflict && status->ready)
         SIM_FAIL(READINESS, log->host, "log %u: is ready, but refuses calls", log->number);
@@ -292,7 +279,7 @@ static void poll_status(struct sim_host_log *log)
     log->version = status.version;
     if (log->now.pool)
         poll_rollout(log);
-    if (leads && sim_world.subject->is_built_in)
+    if (leads && !sim_is_excused(SIM_CLAUSE_ENTRIES, log->host, sim_now_us()))
         sim_workload_check_amplification(log, &status);
 }
 
@@ -470,7 +457,7 @@ static void check_duration(const struct sim_host *host, const char *function, ui
                            uint32_t bound_ms)
 {
     /* A turn comes on top, and only without preemption does it take no time. */
-    if (!sim_world.subject->is_built_in || sim_world.plan->preempt_one_in != 0)
+    if (sim_is_excused(SIM_CLAUSE_STOP_TIME, host, begun_us))
         return;
     uint64_t from_us = sim_max(begun_us, host->machine->faults.resumed_us);
     uint64_t bound_us = sim_machine_to_virtual_us(host->machine, bound_ms * ZN_MS);
@@ -516,10 +503,9 @@ static void serve(struct sim_host *host)
             poll_sharded_status(&host->logs[sim_world.plan->logs]);
         if (has_refused(host) && sim_now_us() > host->refuses_until_us)
             sim_service_terminate(host); /* "remove the cause, and start it again" */
-        if (sim_world.subject->is_built_in) {
+        if (!sim_is_excused(SIM_CLAUSE_HEAP, host, sim_now_us()))
             check_heap(host, opened_bytes);
-            sim_workload_check_open(host);
-        }
+        sim_workload_check_open(host);
     }
     sim_work_stop(host);
     if (sim_one_in(2))
@@ -609,7 +595,8 @@ static void start(struct sim_host *host)
         host->logs[log].leads_term = 0;
         host->logs[log].configuration.index = 0;
     }
-    sim_world.disturbed_us = sim_now_us();
+    sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
+    sim_excuse_end(SIM_REASON_FAILED_CALL, host);
     host->now = (struct sim_incarnation){
         .process = sim_process_start(
             host->machine, sim_is_managed() ? sim_world.subject->host_main : service_main, host),
@@ -638,7 +625,7 @@ void sim_service_start(struct sim_host *host) { host->enabled = true; }
 void sim_service_terminate(struct sim_host *host)
 {
     host->now.terminate = true;
-    sim_world.disturbed_us = sim_now_us();
+    sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
     if (sim_process_runs(host->now.process))
         sim_wake(host->now.process, host);
 }
@@ -657,7 +644,8 @@ void sim_service_stop(struct sim_host *host)
     sim_service_terminate(host);
     while (sim_process_runs(host->now.process)) {
         sim_keep_waiting(&wait, "does not exit");
-        sim_world.disturbed_us = sim_now_us(); /* a process that is stopping serves nobody */
+        /* A process that is stopping serves nobody. */
+        sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
     }
 }
 
@@ -665,7 +653,7 @@ void sim_service_kill(struct sim_host *host)
 {
     if (sim_process_runs(host->now.process))
         sim_note(SIM_STORY, host->name, "is killed");
-    sim_world.harmed_until_us = sim_max(sim_world.harmed_until_us, sim_now_us());
+    sim_excuse(SIM_REASON_KILL, nullptr, sim_now_us());
     host->enabled = false;
     sim_process_kill(host->now.process);
 }

@@ -369,7 +369,7 @@ static void check_time(struct sim_host_log *log, const struct sim_effects *effec
                  entry->index);
     log->now.entry_log_id = entry->log_id;
     log->now.entry_time_us = entry->time_us;
-    if (effects->resets_time && !log->host->has_old_log)
+    if (effects->resets_time && !sim_is_excused(SIM_CLAUSE_APPLIED_TIME, log->host, sim_now_us()))
         sim_history_reset_time(log, entry);
 }
 
@@ -449,7 +449,7 @@ static void after_entry(struct sim_host_log *log, const struct sim_effects *effe
         return;
     body->entry_id = entry->id;
     body->entry_index = entry->index;
-    if (!log->host->has_old_log)
+    if (!sim_is_excused(SIM_CLAUSE_APPLIED_TIME, log->host, sim_now_us()))
         sim_history_time(log, entry);
 }
 

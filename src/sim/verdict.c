@@ -39,6 +39,7 @@ void sim_verdict_open(struct sim_outcome *shared, bool is_strict)
     outcome->has_verdict = true;
     outcome->hash = sim_trace_hash();
     outcome->virtual_us = sim_now_us();
+    sim_excuses_measure(&outcome->excuses);
     fflush(stdout);
 #ifdef SIM_COVERAGE
     sim_this_machine()->faults = (struct sim_faults){0}; /* libgcov allocates */
@@ -57,7 +58,13 @@ struct sim_replica_report *sim_verdict_replica(const struct sim_host_log *at)
     return &outcome->replicas[at->number][at->host->number];
 }
 
-void sim_verdict_pass(void) { end_run(); }
+void sim_verdict_pass(void)
+{
+    const char *reason = sim_excuses_find_unended();
+    if (reason)
+        SIM_FAIL(EXCUSE, nullptr, "the excuse \"%s\" has never ended", reason);
+    end_run();
+}
 
 void sim_fail(enum sim_check check, const struct sim_host *host, const char *format, ...)
 {
@@ -105,7 +112,8 @@ void sim_verdict_skip(const struct sim_step *step)
 
 bool sim_is_overdue(const struct sim_wait *wait)
 {
-    return sim_now_us() > sim_max(wait->since_us, sim_world.faults_until_us) + LIVENESS_TIMEOUT_US;
+    return sim_now_us() > wait->since_us + LIVENESS_TIMEOUT_US &&
+           !sim_is_excused(SIM_CLAUSE_WAITS, wait->host, sim_now_us() - LIVENESS_TIMEOUT_US);
 }
 
 void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)

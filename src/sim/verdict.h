@@ -59,6 +59,7 @@
     X(INVARIANT, "invariant")                                                                      \
     X(CALLBACK, "callback") /* no callback fails, or breaks its contract */                        \
     X(PROGRESS, "progress") /* the run has reached the minimums of SIM_PROGRESS */                 \
+    X(EXCUSE, "excuse")     /* each excuse ends (excuses.h) */                                     \
     X(DETERMINISM, "determinism")                                                                  \
     X(PLAN, "plan") /* a strict run skips no step */
 
@@ -118,6 +119,7 @@ struct sim_outcome {
     uint32_t skipped_recipes_n;
     struct sim_replica_report replicas[SIM_LOGS_MAX][SIM_REPLICAS_MAX];
     struct sim_sometimes sometimes;
+    struct sim_excuse_times excuses;
 };
 
 const char *sim_check_name(enum sim_check check);
@@ -125,6 +127,7 @@ const char *sim_check_name(enum sim_check check);
 /* Sets where the result of this run is stored. With `is_strict`, which regression plans use, a
  * skipped step fails the run. */
 void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
+/* Ends the run, which passes unless an excuse has never ended. */
 [[noreturn]] void sim_verdict_pass(void);
 /* Counts one event of this kind towards its minimum in SIM_PROGRESS. */
 void sim_verdict_count(enum sim_progress kind);

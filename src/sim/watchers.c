@@ -105,11 +105,12 @@ static void check_unchanged(const struct watcher *watcher)
                  "log %u: %" PRIu64 " appends are \"unchanged\", but %" PRIu64
                  " were acknowledged before the call began",
                  at->number, watcher->length, watcher->floor);
-    if (watcher->outdated_us == SIM_NEVER)
-        return;
     /* Any append wakes a watcher of the list. The change of a view may be far back in the backlog
      * of a slow replica. */
-    if (watcher->body->view && !sim_availability_is_due(watcher->outdated_us, MISSED_US / ZN_MS))
+    if (watcher->body->view && (sim_is_excused(SIM_CLAUSE_VIEWS, at->host, watcher->outdated_us) ||
+                                !sim_availability_suffices(MISSED_US / ZN_MS)))
+        return;
+    if (watcher->outdated_us == SIM_NEVER)
         return;
     if (sim_now_us() >
         awake_since_us(watcher, watcher->outdated_us) + MISSED_US + pacing_us(watcher))

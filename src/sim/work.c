@@ -27,7 +27,6 @@
 #define KEY_BYTES 220         /* about the size of one key in the store */
 #define CALL_US (150 * ZN_MS) /* the mean time between two calls of sim_work_main() in a cluster */
 #define IDLE_US (2 * ZN_SECOND)
-#define UNHARMED_US (5 * ZN_SECOND)
 
 #define RETRY "{\"admin\":\"retry\",\"state\":\"suspended\"}" /* only the first batch */
 #define RETRY_ONE "{\"admin\":\"retry\",\"ids\":[\"%.*s\"]}"
@@ -620,7 +619,7 @@ static int run_task(zmqnet_task *task, struct sim_host_log *log, enum function f
         SIM_FAIL(WORK, log->host, "log %u: runs %u attempts of the task \"%s\" at once",
                  log->number, *running_n, functions[function].name);
     uint64_t success_us = effects[number].success_us;
-    if (success_us != 0 && sim_availability_is_calm_since(success_us))
+    if (!sim_is_excused(SIM_CLAUSE_TASK_ONCE, nullptr, success_us) && success_us != 0)
         SIM_FAIL(WORK, log->host, "log %u: task %u is done, and runs again without a fault",
                  log->number, number);
 
@@ -661,7 +660,7 @@ static bool is_only_disturbance(const struct sim_host *host, uint64_t since_us)
     bool is_disk_too_slow = sim_world.plan->sync_us >= 200 * ZN_MS;
     if ((sim_world.in_recipe && !is_deploy) || is_disk_too_slow ||
         sim_plan_strains_link(sim_world.plan) ||
-        (sim_world.harmed_until_us != 0 && sim_world.harmed_until_us + UNHARMED_US > since_us))
+        sim_is_excused(SIM_CLAUSE_CLEAN_STOP, nullptr, since_us))
         return false;
     SIM_EACH_REPLICA (other) {
         bool has_served = sim_process_runs(other->now.process) && !other->now.terminate &&
@@ -790,7 +789,8 @@ void sim_work_stop(struct sim_host *host)
     sim_work_note_stop(host);
     for (unsigned log = 0; log < host->now.logs_n && host->logs[log].now.pool; log++) {
         zn_task_pool_stop(host->logs[log].now.pool);
-        sim_world.disturbed_us = sim_now_us(); /* the drain may have taken seconds */
+        sim_excuse(SIM_REASON_RESTART, nullptr,
+                   sim_now_us()); /* the drain may have taken seconds */
     }
 }
 

@@ -132,8 +132,8 @@ static bool may_fail(const struct call *call, int status, enum zmqnet_cause caus
 
 static void check_availability(const struct call *call, int status, enum zmqnet_cause cause)
 {
-    if (!call->was_ready || !sim_availability_is_due(call->begun_us, call->timeout_ms) ||
-        may_fail(call, status, cause))
+    if (sim_is_excused(SIM_CLAUSE_CALLS, call->at->host, call->begun_us) || !call->was_ready ||
+        !sim_availability_suffices(call->timeout_ms) || may_fail(call, status, cause))
         return;
     if (status != 0)
         SIM_FAIL(
@@ -158,7 +158,7 @@ static void call_end(struct call *call, int status, enum zmqnet_cause cause)
      * overload may last for longer than the calm after a fault. */
     if (sim_world.plan->staged_bytes != 0 && status == 0 && call->timeout_ms == BURST_TIMEOUT_MS &&
         call->made_us <= sim_world.faults_until_us)
-        sim_world.disturbed_us = sim_max(sim_world.disturbed_us, sim_now_us());
+        sim_excuse(SIM_REASON_BURST, nullptr, sim_now_us());
     if (call->is_bystander && status != 0)
         SIM_FAIL(AVAILABILITY, host, "call %" PRIu64 " fails together with a deadly call", id);
     check_availability(call, status, cause);
@@ -322,7 +322,7 @@ static bool is_at_outsider(const struct call *call)
 {
     const struct sim_host *host = call->at->host;
     if (!host->is_replica)
-        return sim_world.are_clients_stranded;
+        return sim_is_excused(SIM_CLAUSE_CLIENT_STALLS, host, sim_now_us());
     bool is_newcomer =
         sim_verdict_replica(call->at)->term == 0 && sim_history_length(call->at->number) > 0;
     return !host->listing.listed || is_newcomer;

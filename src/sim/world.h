@@ -7,6 +7,7 @@
  *
  *   main.c        the built-in subject (subject.h); managed/ and user/ are the other subjects
  *   campaign.c    the command line
+ *   excuse_report.c prints how long each check was off
  *   shrink.c      finds a smaller plan that fails in the same way
  *   runner.c      runs plans, each in a real process of its own
  *   run.c         one run: set-up, faults, then the check of liveness
@@ -32,6 +33,7 @@
  *   receipts.c    checks that receipts of the mesh tell the truth
  *   verdict.c     how a run ends
  *   world.c       the hosts
+ *   excuses.c     suspends checks
  *   swarm.c       draws the plan of a seed
  *   fit.c         aims the steps of a seed at hosts where they can run
  *   rules.c       which recipes the guides allow in which cluster
@@ -43,6 +45,7 @@
 #ifndef ZN_SIM_WORLD_H
 #define ZN_SIM_WORLD_H
 
+#include "sim/excuses.h"
 #include "sim/kernel/process.h"
 #include "sim/kernel/trace.h"
 #include "sim/plan.h"
@@ -131,10 +134,9 @@ struct sim_host_log {
     /* The host opens this log with the option `restore`, even if it restores no other log. */
     bool restores;
     bool is_diverged; /* the library has reported a divergence that is not cured yet */
-    /* The disk is from after the images to which the other machines were reverted. */
-    bool has_later_image;
-    bool has_lost_appends; /* the state contains appends that only such a disk had */
-    bool is_foreign;       /* the state on disk belongs to another log */
+    /* The state contains appends that the other machines lost when they were reverted. */
+    bool has_lost_appends;
+    bool is_foreign; /* the state on disk belongs to another log */
     /* Index of the last loaded snapshot, which a state on disk must not be given again. */
     uint64_t loaded_index;
     struct sim_log_run {
@@ -214,19 +216,10 @@ struct sim_host {
     /* Some version of the peers file has made the host a member or an observer. Otherwise the
      * library must never call `load` at this host. */
     bool was_given_state;
-    /* The host was removed from the peers file and then added again. It may still have the file
-     * without its own name, so it may stop with ZMQNET_ENOPEER without failing the run. */
-    bool is_listed_again;
     bool misses_files;         /* the operator forgets to copy the peers file to this host */
+    bool misses_reloads;       /* the operator does not ask this host to reload */
     uint64_t refuses_until_us; /* until this time, `apply` reports that it cannot apply entries */
-    /* The host may stop or refuse to start without failing the check "gives-up", because the
-     * operator knows that its key or its data is bad. */
-    bool may_give_up;
-    /* A file was damaged while the host's process was running. The process may be about to load
-     * that file, so it may stop with ZMQNET_EPROTO without failing the run. */
-    bool may_load_damage;
-    bool has_old_log;    /* the host's data directory is from before a restore */
-    bool has_lost_files; /* the host has lost files to corruption, and has not repaired them yet */
+    bool has_old_log;          /* the host's data directory is from before a restore */
     struct {
         uint64_t until_us;
         uint32_t one_in;
@@ -242,18 +235,10 @@ struct sim_world {
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_machine *console; /* the operator's machine, which has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
-    uint64_t harmed_until_us;    /* the same, without SIGTERM and bursts, but with recipes' kills */
     struct {
         struct sim_event event;
         struct sim_step step;
-    } aimed_fault;         /* sim_aim_fault() */
-    uint64_t disturbed_us; /* when a process last started or stopped, or a recipe ended */
-    /* A recipe has made replicas diverge on purpose and has not repaired them yet, so an alarm
-     * about a divergence is not a false alarm. */
-    bool may_differ;
-    /* The operator has connected replicas of two unrelated logs with the same name, so replicas may
-     * report a conflict. */
-    bool has_unrelated_logs;
+    } aimed_fault; /* sim_aim_fault() */
     /* The `spoiled_index` of a diverged state that must not spread, or 0. The run fails if a
      * replica other than the recipe's target loads a snapshot of that state. */
     uint64_t banned_index;
@@ -285,8 +270,6 @@ struct sim_world {
     bool spares_last_log;
     enum sim_load load;
     bool in_recipe;
-    /* The only replica has moved, and the clients have yet to get its new address. */
-    bool are_clients_stranded;
     /* A recipe relies on the snapshot that a replica takes when it stops. New processes then use
      * the default `stop_snapshot_ms`, instead of a random value that may prevent the snapshot. */
     bool needs_stop_snapshots;

@@ -80,8 +80,8 @@ static bool access_disk(const struct sim_inode *inode, enum access access)
         typical_us += access == SYNCS ? sync_us : sync_us / SLOW_CALLS_PER_SYNC;
     }
     uint64_t latency_us = sim_latency_us(typical_us);
-    if (is_slow && machine->faults.delays_until_us < sim_now_us() + latency_us)
-        machine->faults.delays_until_us = sim_now_us() + latency_us;
+    if (is_slow)
+        sim_machine_note_delay(machine, sim_now_us() + latency_us);
     sim_sleep(latency_us);
     sim_hang(SIM_FAULT_HUNG_DISK);
     if (sim_machine_has(machine, SIM_FAULT_HUNG_SHARE) && is_in(inode, machine->faults.share))
@@ -339,7 +339,7 @@ static int sync_range(int fd, uint64_t from, uint64_t to)
     const struct open_file *file = file_of(fd);
     bool works = access_file(fd, SYNCS);
     if (works && trips(SIM_TRIP_SYNC, 4 * sim_this_machine()->hardware.sync_us)) {
-        sim_this_process()->injected_error_us = sim_max(sim_now_us(), 1);
+        sim_note_injected_error();
         errno = EIO;
         works = false;
     }

@@ -79,3 +79,12 @@ uint64_t sim_machine_to_local_us(const struct sim_machine *machine, uint64_t vir
 {
     return virtual_us * machine->hardware.clock_permille / 1000;
 }
+
+void sim_machine_note_delay(struct sim_machine *machine, uint64_t until_us)
+{
+    if (until_us <= machine->faults.delays_until_us)
+        return;
+    machine->faults.delays_until_us = until_us;
+    if (machine->on_fault_effect)
+        machine->on_fault_effect(machine);
+}

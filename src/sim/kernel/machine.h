@@ -103,6 +103,8 @@ struct sim_machine {
     uint32_t address;
     struct sim_hardware hardware;
     struct sim_faults faults;
+    /* Is called when a fault has made a call fail, or has raised `delays_until_us`. May be NULL. */
+    void (*on_fault_effect)(const struct sim_machine *machine);
     struct sim_disk *disk;
     struct sim_mapped_file {
         char path[128]; /* "": the entry is free */
@@ -147,5 +149,8 @@ uint64_t sim_machine_awake_us(const struct sim_machine *machine);
  * up. sim_machine_to_local_us() converts in the other direction. */
 uint64_t sim_machine_to_virtual_us(const struct sim_machine *machine, uint64_t local_us);
 uint64_t sim_machine_to_local_us(const struct sim_machine *machine, uint64_t virtual_us);
+
+/* Records that a fault has delayed a disk call or a packet until this time. */
+void sim_machine_note_delay(struct sim_machine *machine, uint64_t until_us);
 
 #endif

@@ -65,5 +65,7 @@ void sim_hang(enum sim_fault fault);
 /* Returns whether this fault of the machine makes the current call fail. If it does, sets errno to
  * `error`. */
 bool sim_inject(enum sim_fault fault, int error);
+/* Records that a fault has made a call of this process fail. sim_inject() does that by itself. */
+void sim_note_injected_error(void);
 
 #endif

@@ -151,6 +151,14 @@ void sim_hang(enum sim_fault fault)
         sim_sleep(RECHECK_US);
 }
 
+void sim_note_injected_error(void)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    current->process->injected_error_us = sim_max(sim_now_us(), 1);
+    if (machine->on_fault_effect)
+        machine->on_fault_effect(machine);
+}
+
 bool sim_inject(enum sim_fault fault, int error)
 {
     const struct sim_machine *machine = sim_this_machine();
@@ -159,7 +167,7 @@ bool sim_inject(enum sim_fault fault, int error)
     if (machine->faults.amount[fault] > 1 && !sim_one_in(machine->faults.amount[fault]))
         return false;
     sim_note(SIM_DETAIL, machine->name, "a call fails: %s", strerror(error));
-    current->process->injected_error_us = sim_max(sim_now_us(), 1);
+    sim_note_injected_error();
     errno = error;
     return true;
 }

@@ -288,8 +288,7 @@ static void transmit(void *socket)
     s->remote->network_bytes += HEADER_BYTES + segment->bytes;
     segment->arrives_us = ends_us + sim_latency_us(latency_us);
     if (sim_machine_has(machine, SIM_FAULT_DELAY))
-        machine->faults.delays_until_us =
-            sim_max(machine->faults.delays_until_us, segment->arrives_us);
+        sim_machine_note_delay(machine, segment->arrives_us);
     s->stats.rtt_us =
         (uint32_t)(begins_us - sim_now_us() + latency_us + s->remote->hardware.latency_us);
 

@@ -184,7 +184,7 @@ static void set_address(struct sim_host *host, uint32_t address)
     host->machine->address = address;
     sim_note(SIM_STORY, host->name, "has the address 10.0.%u.%u", address >> 8 & 255,
              address & 255);
-    sim_world.faults_until_us = sim_max(sim_world.faults_until_us, sim_now_us());
+    sim_excuse(SIM_REASON_FAULT, nullptr, sim_now_us());
     if (sim_one_in(2))
         sim_process_kill(host->now.process);
 }

@@ -255,7 +255,7 @@ void sim_managed_damage(struct sim_host *host, bool is_alone)
     }
     sim_service_kill(host);
     destroy_files(host);
-    host->has_lost_files = true;
+    sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     uint64_t damaged_us = sim_now_us();
     sim_managed_aim_fault(host);
     sim_service_start(host);
@@ -268,5 +268,5 @@ void sim_managed_damage(struct sim_host *host, bool is_alone)
         sim_fleet.log_id = sim_site_of(host)->append.log_id;
     }
     sim_managed_settle();
-    host->has_lost_files = false;
+    sim_excuse_end(SIM_REASON_LOST_FILES, host);
 }

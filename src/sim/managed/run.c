@@ -71,7 +71,7 @@ static void *recipe_main(void *unused)
     sim_managed_settle();
     sim_world.load = SIM_LOAD_FULL;
     sim_world.in_recipe = false;
-    sim_world.disturbed_us = sim_now_us();
+    sim_excuse_end(SIM_REASON_RECIPE, nullptr);
     return unused;
 }
 
@@ -86,6 +86,7 @@ static uintptr_t begin_recipe(const struct sim_step *step)
     sim_world.recipe = *step;
     sim_world.recipe.target = sim_host_of_target(step->target)->number;
     sim_world.in_recipe = true;
+    sim_excuse(SIM_REASON_RECIPE, nullptr, SIM_UNTIL_ENDED);
     sim_world.load = sim_world.plan->idle_recipes;
     sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
     return sim_thread_start(recipe_main, NULL);

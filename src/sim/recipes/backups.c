@@ -285,6 +285,8 @@ static void restore_without_old_machines(const struct sim_host *stays, bool is_o
     SIM_EACH_REPLICA (host) {
         host->has_old_log |= host->listing.listed && host->listing.role == ZMQNET_ROLE_WITNESS;
         host->listing.listed &= !host->has_old_log;
+        if (host->has_old_log)
+            sim_excuse(SIM_REASON_OLD_LOG, host, SIM_UNTIL_ENDED);
     }
     sim_for_each_replica(sim_copy_file);
     sim_nemesis_resume();
@@ -306,10 +308,8 @@ static void restart_without_calls(void)
 /* Until the other replicas get the new peers file, the old machines run by themselves. */
 static void start_old_machines(bool starts_early)
 {
-    SIM_EACH_REPLICA (host) {
+    SIM_EACH_REPLICA (host)
         host->listing.listed |= host->has_old_log;
-        host->may_give_up |= host->has_old_log;
-    }
     if (!starts_early)
         sim_publish_edit();
     SIM_EACH_REPLICA (host) {
@@ -330,7 +330,7 @@ static void empty_old_machine(struct sim_host *host)
     sim_service_kill(host);
     sim_deploy_empty_disk(host);
     host->has_old_log = false;
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_OLD_LOG, host);
     host->replace = true;
 }
 
@@ -454,7 +454,8 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
     if (!starts_early && !is_copy)
         sim_availability_set_load(SIM_LOAD_FULL);
     bool has_sole_voter = sim_count_role(ZMQNET_ROLE_MEMBER) == 1;
-    sim_world.has_unrelated_logs = is_copy;
+    if (is_copy)
+        sim_excuse(SIM_REASON_UNRELATED_LOGS, nullptr, SIM_UNTIL_ENDED);
     start_old_machines(starts_early);
     sim_sleep(SIM_MISTAKE_US);
     if (is_copy)
@@ -469,7 +470,7 @@ void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t v
     sim_nemesis_resume();
     sim_for_each_replica(sim_service_start);
     sim_command_wait();
-    sim_world.has_unrelated_logs = false;
+    sim_excuse_end(SIM_REASON_UNRELATED_LOGS, nullptr);
     if (is_copy)
         sim_work_let_resume();
 }

@@ -85,7 +85,7 @@ static void reload_as_shards_quiesce(struct sim_host *host)
 
 void sim_reload(struct sim_host *host)
 {
-    if (!host->listing.listed || host->may_give_up)
+    if (!host->listing.listed || host->misses_reloads || host->has_old_log)
         return;
     /* Without calls, nothing wakes a shard by accident, so the moment of the reload matters. */
     bool are_shards_idle = sim_is_sharded() && sim_world.load == SIM_LOAD_NO_CALLS;
@@ -189,11 +189,13 @@ void *sim_finish_recipe(void *unused)
     SIM_EACH_REPLICA (host) {
         host->restore = host->restore && !sim_one_in(4);
         host->replace = !sim_is_sharded();
+        sim_excuse_end(SIM_REASON_LISTED_AGAIN, host);
         for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
             host->logs[log].restores = false;
     }
     sim_world.in_recipe = false;
-    sim_world.disturbed_us = sim_now_us();
+    sim_excuse(SIM_REASON_RECIPE, nullptr, sim_now_us()); /* the first startup counts as one */
+    sim_excuse_end(SIM_REASON_RECIPE, nullptr);
     sim_availability_set_load(SIM_LOAD_FULL);
     return unused;
 }

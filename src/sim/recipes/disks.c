@@ -23,14 +23,14 @@
 void sim_recipe_try_data_of_other_member(struct sim_host *host)
 {
     sim_copy_data(sim_other_member(host), host);
-    host->may_give_up = true;
+    sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
     sim_sleep(SIM_MISTAKE_US);
     if (host->gave_up == 0 && host->logs[sim_is_sharded() ? sim_world.plan->logs : 0].raft)
         SIM_FAIL(INTEGRITY, host, "runs with the data directory of another member");
     sim_service_kill(host);
     sim_deploy_empty_disk(host);
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_WRONG_START, host);
 }
 
 /* NULL: there is none. */
@@ -133,10 +133,10 @@ static void await_repair(const struct sim_host *host)
 void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
 {
     sim_wait_for_calm();
-    host->has_lost_files = true;
+    sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     bool while_it_runs = sim_one_in(2);
     if (while_it_runs) {
-        host->may_load_damage = true; /* if it was about to load that snapshot */
+        sim_excuse(SIM_REASON_LIVE_DAMAGE, host, SIM_UNTIL_ENDED); /* it may be about to load it */
         corrupt_any_file(host, is_one_bit);
         request_scrub(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
@@ -147,7 +147,7 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
         sim_service_kill(host);
     else
         sim_service_stop(host);
-    host->may_load_damage = false;
+    sim_excuse_end(SIM_REASON_LIVE_DAMAGE, host);
     if (!while_it_runs)
         corrupt_any_file(host, is_one_bit);
     if (sim_one_in(2))
@@ -156,7 +156,7 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
     sim_command_wait();
     if (sim_one_in(2)) /* otherwise the next fault may find a quarantine */
         sim_command_await_no_quarantine();
-    host->has_lost_files = false;
+    sim_excuse_end(SIM_REASON_LOST_FILES, host);
 }
 
 static void lose_newest_segment(struct sim_host *host)
@@ -176,9 +176,10 @@ static void lose_newest_segment(struct sim_host *host)
 void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
 {
     bool is_damaged = damage >= 2;
-    if (is_damaged)
+    if (is_damaged) {
         sim_wait_for_calm();
-    host->has_lost_files = is_damaged;
+        sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
+    }
     if (sim_one_in(2))
         sim_service_kill(host);
     else
@@ -193,7 +194,8 @@ void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
 
     sim_note(SIM_STORY, host->name, "will not open log %u", sim_world.plan->logs - 1);
     host->omits_log = true;
-    host->may_give_up = while_it_runs;
+    if (while_it_runs)
+        sim_excuse(SIM_REASON_OMITTED_DAMAGE, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
     if (while_it_runs) {
         sim_sleep(SIM_SETTLE_US);
@@ -215,10 +217,10 @@ void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
     else
         sim_service_stop(host);
     host->omits_log = false;
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_OMITTED_DAMAGE, host);
     sim_service_start(host);
     sim_command_wait();
-    host->has_lost_files = false;
+    sim_excuse_end(SIM_REASON_LOST_FILES, host);
     sim_nemesis_resume();
 }
 
@@ -336,7 +338,7 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
         SIM_EACH_REPLICA (host)
             if (host->listing.listed)
                 put_back(host, &images[host->number]);
-        latest->logs[0].has_later_image = true;
+        sim_excuse(SIM_REASON_LATER_IMAGE, latest, SIM_UNTIL_ENDED);
         sim_history_revert(0, length);
         sim_world.reverts_n++;
     }
@@ -353,6 +355,6 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
         apply_more(member);
     return_with_later_image(latest);
     sim_command_wait();
-    latest->logs[0].has_later_image = false;
+    sim_excuse_end(SIM_REASON_LATER_IMAGE, latest);
     sim_nemesis_resume();
 }

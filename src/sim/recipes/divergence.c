@@ -100,7 +100,7 @@ void sim_recipe_diverge(struct sim_host *host)
     bool has_majority = sim_rules_can_be_outvoted(&cluster, host->number);
     struct sim_host_log *log = &host->logs[0];
     sim_wait_for_calm();
-    sim_world.may_differ = true;
+    sim_excuse(SIM_REASON_DIVERGENCE, nullptr, SIM_UNTIL_ENDED);
     sim_availability_set_load(SIM_LOAD_FULL);
     log->spoils_next = true;
     bool is_marked = wait_for_alarm(host, has_majority);
@@ -139,7 +139,7 @@ void sim_recipe_diverge(struct sim_host *host)
         sim_recipe_restore(sim_other_log_member(host), SIM_DO_RESTORE);
     }
     sim_command_wait();
-    sim_world.may_differ = false;
+    sim_excuse_end(SIM_REASON_DIVERGENCE, nullptr);
     sim_world.banned_index = 0;
     sim_nemesis_resume();
 }
@@ -151,7 +151,7 @@ static void cure_when_outvoted(struct sim_host *host)
     sim_deploy_empty_disk(host);
     sim_service_start(host);
     sim_command_wait();
-    sim_world.may_differ = false;
+    sim_excuse_end(SIM_REASON_DIVERGENCE, nullptr);
     sim_nemesis_resume();
 }
 
@@ -205,7 +205,7 @@ void sim_recipe_outvote(struct sim_host *host)
     SIM_EACH_REPLICA (other)
         if (other != host && other != opponent && sim_host_is_log_member(other) && may_refuse)
             other->refuses_until_us = SIM_NEVER;
-    sim_world.may_differ = true;
+    sim_excuse(SIM_REASON_DIVERGENCE, nullptr, SIM_UNTIL_ENDED);
     host->logs[0].spoils_next = true;
     struct sim_wait wait = sim_wait_for(host);
     while (host->logs[0].spoils_next) {
@@ -238,7 +238,7 @@ void sim_recipe_outvote_compacted_leader(struct sim_host *host)
     sim_wait_for_calm();
     sim_service_kill(absent);
     sim_sleep(SIM_SETTLE_US);
-    sim_world.may_differ = true;
+    sim_excuse(SIM_REASON_DIVERGENCE, nullptr, SIM_UNTIL_ENDED);
     sim_availability_set_load(SIM_LOAD_FULL);
     host->logs[0].spoils_next = true;
     wait_for_alarm(host, false);

@@ -28,12 +28,14 @@ void sim_recipe_revoke_key(struct sim_host *host)
 {
     struct sim_loot loot = sim_thief_steal(host);
     host->listing.keys[0] = sim_deploy_new_key();
-    host->may_give_up = true;
+    host->misses_reloads = true;
+    sim_excuse(SIM_REASON_REVOKED_KEY, host, SIM_UNTIL_ENDED);
     sim_publish_edit();
     sim_service_stop(host); /* it has not taken the file that lacks its key */
     sim_thief_attack(&loot);
     sim_deploy_key(host->machine, host->name, host->listing.keys[0]);
-    host->may_give_up = false;
+    host->misses_reloads = false;
+    sim_excuse_end(SIM_REASON_REVOKED_KEY, host);
     sim_service_start(host);
 }
 
@@ -50,10 +52,10 @@ void sim_recipe_revoke_while_down(struct sim_host *host)
     sim_sleep(ZN_SECOND);
     sim_service_kill(host);
 
-    host->may_give_up = true; /* so it is not asked to reload */
+    host->misses_reloads = true;
     sim_deploy_batch_key(0);
     sim_publish_edit();
-    host->may_give_up = false;
+    host->misses_reloads = false;
     sim_service_start(host);
     sim_command_wait();
     zmqnet_close(&client);

@@ -60,7 +60,7 @@ void sim_wait_for_move(uint64_t edited_us)
             was_dropped[host->number] = host->enabled && !host->listing.listed;
             if (was_dropped[host->number]) {
                 host->listing.listed = true;
-                host->is_listed_again = true;
+                sim_excuse(SIM_REASON_LISTED_AGAIN, host, SIM_UNTIL_ENDED);
                 host->listing.role = ZMQNET_ROLE_NONE;
                 host->misses_files = false;
             }
@@ -102,11 +102,11 @@ void sim_recipe_replace_stolen(struct sim_host *host)
     sim_service_stop(host);
     host->listing.listed = false;
     sim_deploy_list(successor, host->listing.role);
-    successor->may_give_up = true; /* so it is not asked to reload */
+    successor->misses_reloads = true;
     sim_publish_edit();
     sim_thief_attack(&loot);
 
-    successor->may_give_up = false;
+    successor->misses_reloads = false;
     sim_service_start(successor);
     sim_copy_file(host);
     sim_service_start(host); /* the change may need its vote */
@@ -175,14 +175,15 @@ void sim_recipe_move(struct sim_host *host)
     if (by_restart)
         sim_service_stop(host);
     host->listing.port++;
-    sim_world.are_clients_stranded = is_only_replica(host);
+    if (is_only_replica(host))
+        sim_excuse(SIM_REASON_STRANDED_CLIENTS, nullptr, SIM_UNTIL_ENDED);
     sim_for_each_replica(sim_copy_file);
     if (by_restart)
         sim_service_start(host);
     else
         sim_service_hang_up(host);
     sim_reload_all();
-    sim_world.are_clients_stranded = false;
+    sim_excuse_end(SIM_REASON_STRANDED_CLIENTS, nullptr);
 }
 
 /* Its data moves to a machine with another name, address and key, in a file with three members. One

@@ -159,7 +159,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
     };
     bool is_upgrade = change.is_of_code && !is_accepted && may_raise_version() && sim_one_in(2);
     kill_all();
-    sim_world.may_differ = true;
+    sim_excuse(SIM_REASON_DIVERGENCE, nullptr, SIM_UNTIL_ENDED);
     sim_availability_set_load(change.is_forbidden ? SIM_LOAD_FULL : SIM_LOAD_NO_APPENDS);
     install_everywhere(change, sim_world.version_max + is_upgrade);
 
@@ -191,7 +191,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
 static uint64_t hit_bug(struct sim_host *host, bool is_of_code)
 {
     struct sim_change *change = &host->logs[0].change;
-    sim_world.may_differ = true;
+    sim_excuse(SIM_REASON_DIVERGENCE, nullptr, SIM_UNTIL_ENDED);
     *change = (struct sim_change){.index = SIM_NEXT_ENTRY, .is_of_code = is_of_code};
     append_at(host);
     return change->index;
@@ -321,7 +321,7 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
     sim_command_wait();
 
     /* Whatever has ended must not come back. */
-    sim_world.may_differ = false;
+    sim_excuse_end(SIM_REASON_DIVERGENCE, nullptr);
     sim_world.needs_stop_snapshots = false;
     stop_or_kill(host);
     sim_service_start(host);

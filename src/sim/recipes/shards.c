@@ -76,7 +76,8 @@ void sim_recipe_reshuffle(const struct sim_host *stays)
         sim_note(SIM_STORY, "OPERATOR", "lists the old machines again");
         SIM_EACH_REPLICA (host) {
             host->listing.listed |= goes[host->number];
-            host->is_listed_again |= goes[host->number];
+            if (goes[host->number])
+                sim_excuse(SIM_REASON_LISTED_AGAIN, host, SIM_UNTIL_ENDED);
         }
     }
     finish_reshuffle(edited_us);
@@ -204,7 +205,7 @@ static void restart_newcomers_without_restore(const bool was_there[SIM_REPLICAS_
             continue;
         sim_service_kill(host);
         host->restore = false;
-        host->may_give_up = false;
+        sim_excuse_end(SIM_REASON_WRONG_START, host);
         sim_service_start(host);
     }
 }
@@ -234,7 +235,8 @@ void sim_recipe_start_newcomers_alone(const struct sim_host *stays)
             const struct sim_path path = sim_path_of_backup(log);
             sim_deploy_copy(path.text, host->machine, path.text);
             host->restore = true;
-            host->may_give_up = is_other_backup;
+            if (is_other_backup)
+                sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
         }
     }
     sim_sleep(SIM_MISTAKE_US);

@@ -61,11 +61,12 @@ void sim_recipe_roll_back(struct sim_host *host)
     sim_service_stop(host);
     host->version--;
     host->announced_version--;
-    host->may_give_up = host->restore; /* it may not even read the backup */
+    if (host->restore) /* it may not even read the backup */
+        sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
     sim_sleep(SIM_MISTAKE_US);
     sim_service_stop(host);
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_WRONG_START, host);
     host->version++;
     host->announced_version++;
     sim_service_start(host);
@@ -104,12 +105,12 @@ void sim_recipe_start_other_program(struct sim_host *host)
 {
     sim_lose_machine(host);
     host->has_other_program = true;
-    host->may_give_up = true;
+    sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
     sim_sleep(SIM_MISTAKE_US);
     sim_service_kill(host);
     host->has_other_program = false;
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_WRONG_START, host);
     sim_service_start(host);
 }
 
@@ -123,12 +124,12 @@ void sim_recipe_start_with_foreign_state(struct sim_host *host)
         log->durable = log->state;
         log->is_foreign = true;
     }
-    host->may_give_up = true;
+    sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
     sim_sleep(SIM_MISTAKE_US);
     sim_service_kill(host);
     sim_deploy_empty_disk(host);
-    host->may_give_up = false;
+    sim_excuse_end(SIM_REASON_WRONG_START, host);
     sim_service_start(host);
     sim_command_wait();
     sim_nemesis_resume();

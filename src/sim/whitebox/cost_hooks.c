@@ -28,8 +28,6 @@
 #include "sim/whitebox/wrap.h"
 #include "sim/world.h"
 
-/* Leadership has moved to the preferred members by then, and the clients have noticed. */
-#define SETTLED_US (15 * ZN_SECOND)
 #define MEASURED_US (5 * ZN_SECOND)
 
 #define MESSAGES_PER_POST_MIN 3
@@ -62,13 +60,15 @@ static void check(void)
                  costs.full_turns_n, costs.turns_n);
 }
 
+/* In the clause's aftermath, leadership moves to the preferred members, and the clients notice. */
 static bool is_counting(void)
 {
-    uint64_t start_us = sim_world.disturbed_us + SETTLED_US;
     uint64_t mode = sim_world.plan->checks_costs;
-    if ((mode != BUSY_LOG && mode != QUIET_SHARDS) || costs.are_checked || sim_now_us() < start_us)
+    if ((mode != BUSY_LOG && mode != QUIET_SHARDS) || costs.are_checked ||
+        sim_is_excused(SIM_CLAUSE_COSTS, nullptr, sim_now_us()))
         return false;
-    if (sim_now_us() >= start_us + MEASURED_US)
+    if (sim_now_us() > MEASURED_US &&
+        !sim_is_excused(SIM_CLAUSE_COSTS, nullptr, sim_now_us() - MEASURED_US))
         check();
     return !costs.are_checked;
 }

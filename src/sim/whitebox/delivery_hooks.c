@@ -24,7 +24,6 @@
 #include "mesh/transport/internal.h"
 #include "mesh/wire/limits.h"
 #include "raft/codec.h"
-#include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/kernel/tcp.h"
 #include "sim/verdict.h"
@@ -227,8 +226,9 @@ static void check_same_connection(const struct stream *stream)
     const struct stream *reverse = stream_of(former->peer);
     const struct sim_host *sender = &sim_world.hosts[former->machine->number];
     uint64_t worked_us = sim_min(stream->last_arrival.sent_us, reverse->last_arrival.sent_us);
-    if (reverse->last_arrival.socket == former->peer && sim_availability_is_calm_since(worked_us) &&
-        sender->listing.listed && sim_this_host()->listing.listed)
+    if (reverse->last_arrival.socket == former->peer &&
+        !sim_is_excused(SIM_CLAUSE_CONNECTIONS, nullptr, worked_us) && sender->listing.listed &&
+        sim_this_host()->listing.listed)
         SIM_FAIL(DELIVERY, sim_this_host(), "has lost its connection to %s without a fault",
                  sender->name);
 }

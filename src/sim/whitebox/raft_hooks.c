@@ -399,7 +399,8 @@ static void follow_images(void)
 static struct sim_raft_checker *checker_for(const struct sim_host_log *at, const struct zn_raft *r)
 {
     uint64_t lost_after = image.checker.commit_index;
-    bool has_lost_commit = at->has_later_image && r->commit_index > lost_after &&
+    bool has_lost_commit = sim_is_excused(SIM_CLAUSE_INVARIANTS, at->host, sim_now_us()) &&
+                           r->commit_index > lost_after &&
                            zn_raft_log_term(&r->log, r->commit_index) <= sim_world.imaged_term;
     return checker_of(has_lost_commit ? LOST_LOG_ID : group_of(at)->startup.origin.group_id);
 }
@@ -418,7 +419,7 @@ static struct watched *watch(const struct zn_raft *r)
         at++;
         assert(at < host->logs + SIM_LOGS_MAX);
     }
-    if (!host->has_old_log && !sim_is_managed()) /* where one run has several clusters */
+    if (!sim_is_excused(SIM_CLAUSE_LOG_ID, host, sim_now_us()))
         check_one_log(at);
     of_host[at->number] = (struct watched){
         .at = at,

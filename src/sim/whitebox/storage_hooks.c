@@ -127,7 +127,7 @@ static void check_file(struct place place, const char *name, uint64_t from, uint
 {
     const struct sim_inode *file = sim_directory_find(place.directory, name);
     const char *problem = NULL;
-    if (!file && (sim_this_host()->has_lost_files ||
+    if (!file && (sim_is_excused(SIM_CLAUSE_FILES, sim_this_host(), sim_now_us()) ||
                   (place.gives_up_file && is_in_quarantine(place.directory, name))))
         return;
     if (!file)
@@ -259,7 +259,7 @@ int __wrap_zn_logdir_sync(struct zn_logdir *files, struct zn_fault *fault)
         const struct place place = {subdirectory_of(files), log->gives_up_file,
                                     "a start relies on it without a sync"};
         ZN_SOMETIMES(files->fd < 0, "a log is recovered while its subdirectory cannot be opened");
-        assert(place.directory || sim_this_host()->has_lost_files);
+        assert(place.directory || sim_is_excused(SIM_CLAUSE_FILES, sim_this_host(), sim_now_us()));
         if (place.directory) {
             check_file(place, ZN_METADATA_NAME, 0, METADATA_COPIES_BYTES);
             check_files_of_log(place, &files->metadata);
@@ -277,7 +277,7 @@ static void check_cause(const struct sim_inode *file, const char *name, bool *gi
     const struct sim_host *host = sim_this_host();
     if (file && file->read_errors_n >= ZN_UNREADABLE_TRIES)
         *gives_up_file = true;
-    if (!*gives_up_file && !host->has_lost_files)
+    if (!*gives_up_file && !sim_is_excused(SIM_CLAUSE_FILES, host, sim_now_us()))
         SIM_FAIL(DURABILITY, host, "%s is quarantined without a cause", name);
 }
 
@@ -362,8 +362,8 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
     const struct sim_host *host = sim_this_host();
     check_file((struct place){directory, false, "a batch counts as written"}, file.name,
                segment->bytes, segment->bytes + batch->bytes.n);
-    if (!host->has_lost_files &&
-        !file_has(sim_fs_inode(wal->current.fd), &batch->bytes, segment->bytes))
+    if (!file_has(sim_fs_inode(wal->current.fd), &batch->bytes, segment->bytes) &&
+        !sim_is_excused(SIM_CLAUSE_FILES, host, sim_now_us()))
         SIM_FAIL(DURABILITY, host, "%s lacks a part of a batch that counts as written", file.name);
     struct written_wal *written = wal_in(directory);
     if (written->manifest.last_segment < segment->number)
@@ -397,7 +397,7 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     uint64_t end = found->number == last.segment ? found->bytes : ZN_SEGMENT_HEADER_BYTES;
     if (found->number > last.segment || end > last.offset)
         return;
-    if (!host->has_lost_files || end != last.offset)
+    if (!sim_is_excused(SIM_CLAUSE_FILES, host, sim_now_us()) || end != last.offset)
         SIM_FAIL(DURABILITY, host, "a start drops written records of %s",
                  zn_datafile_segment(last.segment).name);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
