@@ -37,7 +37,7 @@ struct sim_path sim_path_of_data(unsigned log)
 {
     if (sim_is_managed() && log == SIM_SYSTEM_LOG)
         return (struct sim_path){SIM_MACHINE_DIR "/" ZN_MACHINE_SYSTEM_LOG};
-    if (sim_is_managed())
+    if (sim_is_managed() || sim_world.plan->service_open)
         return (struct sim_path){SIM_MACHINE_DIR "/" ZN_MACHINE_LOGS};
     return numbered("/data/log", log < sim_world.plan->sharing ? 0 : log);
 }

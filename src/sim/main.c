@@ -23,7 +23,6 @@
 
 /* Longer than a replica stays ready without a leader, and than two comparisons of the states. */
 #define HOLD_US (4 * ZN_SECOND)
-#define MANAGED_ONE_IN 7 /* of the seeds */
 
 static const char usage[] =
     "usage: zmqnet-system-sim random [OPTION...]     run a random plan for each seed\n"
@@ -59,17 +58,17 @@ static void read_hand_written(struct sim_plan *plan, uint32_t turn)
     plan->origin = chosen->name;
 }
 
-/* The three kinds of seeds in swarm.h take turns. A seed that draws everything costs about as much
- * CPU time as three of the others, so it has only one turn in five. */
+/* The even seeds are managed. In the others, the three kinds of swarm.h take turns. A seed that
+ * draws everything costs about as much CPU time as three others, so it has one turn in five. */
 static void draw(struct sim_plan *plan, uint32_t seed)
 {
-    bool is_managed = seed % MANAGED_ONE_IN == 0 || seed >= SIM_MANAGED_SEEDS;
+    bool is_managed = seed % 2 == 0 || seed >= SIM_MANAGED_SEEDS;
     if (is_managed && seed < SIM_SHARDED_SEEDS) {
         sim_managed_draw(plan, seed);
         return;
     }
-    uint32_t slot = seed % 5;
-    uint32_t turn = seed / 5 * 2 + slot % 2;
+    uint32_t slot = seed / 2 % 5;
+    uint32_t turn = seed / 10 * 2 + slot % 2;
     if (slot == 4 || seed >= SIM_SHARDED_SEEDS) {
         sim_swarm_draw(plan, seed);
     } else if (slot >= 2) {
@@ -84,6 +83,7 @@ static void draw(struct sim_plan *plan, uint32_t seed)
     }
     sim_swarm_draw_program_kind(plan);
     sim_swarm_draw_core(plan);
+    sim_swarm_draw_opening(plan);
     sim_swarm_draw_health(plan);
     sim_swarm_draw_runner(plan);
     sim_swarm_draw_backups(plan);

@@ -55,12 +55,14 @@
     /* implies clients=0 and local_socket=1. Seeds never set it. */                                \
     X(stranger, 0, 0, 1)                                                                           \
     /* The machines form a managed cluster, and have no peers file (managed/managed.h). */         \
-    /* 1: the program has a log. 2: the program only sends messages. */                            \
-    X(managed, 0, 0, 2)                                                                            \
+    X(managed, 0, 0, 1)                                                                            \
     X(operation_faults, 0, 0, 100) /* faults that are aimed at its operations */                   \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
-    X(logs, 1, 1, SIM_SHARDS_MAX)  /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */    \
+    /* zmqnet_service_open() opens the node and the first log, unless that is sharded. */          \
+    X(service_open, 0, 0, 1)                                                                       \
+    /* Without shards, at most SIM_PLAIN_LOGS_MAX. A managed cluster has 0, 1 or 2. */             \
+    X(logs, 1, 0, SIM_SHARDS_MAX)                                                                  \
     X(sharing, 0, 0, SIM_LOGS_MAX) /* how many of the first logs share one data directory */       \
     /* If not 0, the logs are the shards of one log, and each has this many members. */            \
     X(shard_replicas, 0, 0, 5)                                                                     \
@@ -260,7 +262,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* With amount=1, the operator first tries the data directory of another member. */            \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     /* The target also loses a file (amount=2), the newest WAL segment (amount=3), or the */       \
-    /* subdirectory of the omitted log (amount=4). */                                              \
+    /* subdirectory of the omitted log (amount=4). For a managed cluster, see enum sim_closure. */ \
     X(OMIT_LOG, "omit-log", OPERATOR, 4)                                                           \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     /* All machines get old images back, of which the target's is the latest. With */              \

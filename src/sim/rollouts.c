@@ -12,7 +12,7 @@
 #define BACKOFF_US (8 * ZN_SECOND) /* much longer than a restart and an election */
 #define STALL_US (3 * ZN_SECOND)
 #define CRASHES_MAX 6 /* each crash is a fault, and so postpones the check of liveness */
-#define BACKUPS_DIR "/data/upgrades"
+#define BACKUPS_DIR (sim_world.plan->service_open ? SIM_MACHINE_DIR "/upgrades" : "/data/upgrades")
 #define NO_RELEASE UINT32_MAX
 
 /* What is known of a log at one replica, in its present process. */

@@ -75,8 +75,11 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
         sim_world.subject->fit(&fitted);
     else if (!sim_world.subject->open_log)
         fitted.logs = 0;
+    else if (fitted.logs == 0)
+        fitted.logs = 1;
     if (!sim_world.subject->is_built_in) {
         fitted.core = 0;
+        fitted.service_open = 0;
         fitted.shard_replicas = 0;
         fitted.session_reply_bytes = 0;
     }
@@ -86,9 +89,12 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
         fitted.clients = 0;
         fitted.local_socket = 1;
     }
-    if (fitted.shard_replicas > 0)
+    if (fitted.shard_replicas > 0 || fitted.logs == 0)
+        fitted.service_open = 0;
+    if (fitted.shard_replicas > 0 || fitted.service_open)
         fitted.sharing = SIM_LOGS_MAX;
-    else if (fitted.logs > SIM_PLAIN_LOGS_MAX) /* the shrinker may have turned the shards off */
+    /* The shrinker may have turned the shards off. */
+    if (fitted.shard_replicas == 0 && fitted.logs > SIM_PLAIN_LOGS_MAX)
         fitted.logs = SIM_PLAIN_LOGS_MAX;
     sim_memory_open();
     sim_trace_open(options->verbosity);

@@ -22,10 +22,10 @@
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/leadership.h"
+#include "sim/product.h"
 #include "sim/program.h"
 #include "sim/rollouts.h"
 #include "sim/verdict.h"
-#include "sim/work.h"
 #include "sim/workload.h"
 
 #define MANAGER_US (20 * ZN_MS)
@@ -297,16 +297,11 @@ static void poll_sharded_status(struct sim_host_log *sharded)
 
 /* ---- main() ---- */
 
-/* Opens the node, or updates the open one. */
-static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
+static struct zmqnet_options node_options(struct sim_host *host)
 {
-    const struct sim_path key = sim_path_of_key(host->name);
-    const struct sim_path data = sim_path_of_data(0);
     /* Shards report their snapshots only at the level DEBUG. */
     bool needs_debug = sim_is_sharded() && sim_world.needs_stop_snapshots;
-    const struct zmqnet_options options = {
-        .name = host->is_replica ? host->name : NULL,
-        .key = sim_world.plan->keys ? key.text : NULL,
+    return (struct zmqnet_options){
         .handler = sim_world.subject->handle,
         .handler_arg = host,
         .logger = on_log_line,
@@ -314,10 +309,20 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
         .log_level = needs_debug ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO,
         .on_event = on_event,
         .event_arg = host,
-        .on_reload = zmqnet_reload_file,
-        .reload_arg = SIM_PEERS_PATH,
         .stop_snapshot_ms = host->now.stop_snapshot_ms,
     };
+}
+
+/* Opens the node, or updates the open one. */
+static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
+{
+    const struct sim_path key = sim_path_of_key(host->name);
+    const struct sim_path data = sim_path_of_data(0);
+    struct zmqnet_options options = node_options(host);
+    options.name = host->is_replica ? host->name : NULL;
+    options.key = sim_world.plan->keys ? key.text : NULL;
+    options.on_reload = zmqnet_reload_file;
+    options.reload_arg = SIM_PEERS_PATH;
     zmqnet_peers *peers = NULL;
     int rc = zmqnet_peers_load(SIM_PEERS_PATH, &peers, diag, 1, NULL);
     if (rc == 0 && host->now.node)
@@ -396,6 +401,15 @@ static void run_in_other_thread(void (*run)(void *), void *run_arg, void *arg)
     sim_thread_join(sim_thread_start(runner_main, &work));
 }
 
+static int open_service(struct sim_host *host, const struct zmqnet_raft_options *log,
+                        struct zmqnet_diag *diag)
+{
+    const struct zmqnet_options node = node_options(host);
+    sim_set_variable("ZMQNET_PEERS", SIM_PEERS_PATH); /* the service finds its key by itself */
+    sim_set_variable("ZMQNET_NAME", host->name);
+    return sim_product_open(host, &node, *log, diag);
+}
+
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
 {
     const struct sim_path data = sim_path_of_data(log->number);
@@ -418,11 +432,10 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
         options.backups = (struct zmqnet_backup_schedule){
             SIM_BACKUPS_DIR, sim_world.plan->backups_s, SIM_BACKUPS_KEPT};
     }
-    int rc = zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
+    int rc = log->host->now.node ? sim_product_open_log(log, &options, diag)
+                                 : open_service(log->host, &options, diag);
     if (rc == 0 && sim_world.plan->runner_ms > 0)
         zn_log_set_runner(log->raft, run_in_other_thread, NULL);
-    if (rc == 0 && options.execute && sim_uses_core())
-        rc = sim_work_open(log, diag);
     return rc;
 }
 
@@ -507,8 +520,8 @@ static void serve(struct sim_host *host)
             check_heap(host, opened_bytes);
         sim_workload_check_open(host);
     }
-    sim_work_stop(host);
-    if (sim_one_in(2))
+    sim_product_drain(host);
+    if (!host->now.service && sim_one_in(2))
         stop(host, sim_one_in(2) ? 0 : GRACE_MS);
     sim_thread_join(workload);
 }
@@ -526,17 +539,12 @@ void sim_service_check_leaks(void)
 
 static void close_and_check(struct sim_host *host)
 {
-    if (sim_one_in(8))
-        zmqnet_close(&host->now.node); /* either order works */
-    for (unsigned log = first_opened(); log < end_of_opened(host); log++) {
-        zmqnet_raft_close(&host->logs[log].raft);
+    sim_product_close(host);
+    for (unsigned log = first_opened(); log < end_of_opened(host); log++)
         check_dropped(&host->logs[log]);
-    }
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         if (host->logs[log].raft)
             SIM_FAIL(CALLBACK, host, "log %u: is closed, and not dropped", log);
-    zmqnet_close(&host->now.node);
-    sim_work_close(host);
     sim_world.subject->closed(host);
     sim_service_check_leaks();
 }
@@ -547,7 +555,7 @@ static void *service_main(void *arg)
     struct zmqnet_diag diag = {0};
     if (sim_world.subject->begin)
         sim_world.subject->begin(host);
-    int rc = read_configuration(host, &diag);
+    int rc = host->is_replica && sim_world.plan->service_open ? 0 : read_configuration(host, &diag);
     for (unsigned log = first_opened(); rc == 0 && log < end_of_opened(host); log++)
         rc = open_log(&host->logs[log], &diag);
     if (rc == 0 && sim_world.subject->opened)
@@ -561,7 +569,7 @@ static void *service_main(void *arg)
         sim_note(SIM_STORY, host->name, "closes");
     } else {
         sim_service_give_up(host, rc, diag.text);
-        sim_work_stop(host);
+        sim_product_drain(host);
     }
     close_and_check(host);
     return NULL;

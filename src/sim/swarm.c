@@ -893,13 +893,18 @@ static void draw_rollouts(struct sim_plan *plan, struct zn_rand *r, uint32_t n)
     }
 }
 
-static void use_core(struct sim_plan *plan, struct zn_rand *r)
+void sim_swarm_draw_work(struct sim_plan *plan, struct zn_rand *r)
 {
-    plan->core = 1;
     plan->work_batch = PICK(r, 0, 1, 1, 2, 3);
     plan->keys_max = PICK(r, 0, 0, 2, 4);
     plan->task_keys = plan->keys_max != 2; /* the keys of tasks would fill so small a share */
     plan->periodic_ms = PICK(r, 0, 0, 0, 300, 2000); /* it wakes the scheduler too */
+}
+
+static void use_core(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->core = 1;
+    sim_swarm_draw_work(plan, r);
     uint32_t at_ms = 3000 + below(r, 4000);
     if (one_in(r, 2))
         plan->quiet_from_ms = at_ms;
@@ -1101,6 +1106,16 @@ void sim_swarm_draw_core(struct sim_plan *plan)
     use_core(plan, &r);
     if (one_in(&r, 3))
         draw_rollouts(plan, &r, 1);
+}
+
+void sim_swarm_draw_opening(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 5);
+    /* The logs beside a service share its directory, which some recipes do not allow. */
+    bool has_one_directory = plan->logs == 1 || plan->sharing >= plan->logs;
+    if (has_one_directory && plan->shard_replicas == 0 && one_in(&r, 2))
+        plan->service_open = 1;
 }
 
 void sim_swarm_draw_runner(struct sim_plan *plan)

@@ -7,6 +7,7 @@
 #ifndef ZN_SIM_SWARM_H
 #define ZN_SIM_SWARM_H
 
+#include "base/rand.h"
 #include "sim/plan.h"
 
 #define SIM_SHARDED_SEEDS 4000000000u /* this seed and all higher seeds draw a sharded log */
@@ -24,6 +25,10 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
 void sim_swarm_draw_program_kind(struct sim_plan *plan);
 /* Makes most transactional programs without shards use the service core. Call this next. */
 void sim_swarm_draw_core(struct sim_plan *plan);
+/* Draws the settings of the timers, tasks and keys of a plan with `core`. */
+void sim_swarm_draw_work(struct sim_plan *plan, struct zn_rand *r);
+/* Makes half of the programs with one data directory use zmqnet_service_open(). */
+void sim_swarm_draw_opening(struct sim_plan *plan);
 /* Gives the logs of one seed in four a runner (log/actor/runner.h). Call this last. */
 void sim_swarm_draw_runner(struct sim_plan *plan);
 /* Makes the operator of one seed in four read the health report. */

@@ -767,39 +767,6 @@ void sim_work_shrink_limits(struct zn_task_pool *pool)
     limits->key_sweep_us = ZN_SECOND / 4;
 }
 
-int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag)
-{
-    const struct zmqnet_core_options options = sim_work_begin(log);
-    int rc = zn_task_pool_open_undescribed(&log->now.pool, &options, diag);
-    if (rc != 0)
-        return rc;
-    struct zn_release *release = zn_service_driver_release(zn_task_pool_driver(log->now.pool));
-    rc = sim_rollouts_describe(log, release, diag);
-    if (rc != 0)
-        return rc;
-    release->limits.key_lifetime_us = options.key_lifetime_ms * ZN_MS;
-    if (log->number > 0)
-        zn_task_pool_set_sibling(log->now.pool, log[-1].now.pool);
-    sim_work_shrink_limits(log->now.pool);
-    return zn_task_pool_attach(log->now.pool, log->raft, false, diag);
-}
-
-void sim_work_stop(struct sim_host *host)
-{
-    sim_work_note_stop(host);
-    for (unsigned log = 0; log < host->now.logs_n && host->logs[log].now.pool; log++) {
-        zn_task_pool_stop(host->logs[log].now.pool);
-        sim_excuse(SIM_REASON_RESTART, nullptr,
-                   sim_now_us()); /* the drain may have taken seconds */
-    }
-}
-
-void sim_work_close(struct sim_host *host)
-{
-    for (unsigned log = 0; log < host->now.logs_n; log++)
-        zn_task_pool_close(&host->logs[log].now.pool);
-}
-
 static void on_resumed(const zmqnet_result *result, void *is_resumed)
 {
     *(bool *)is_resumed |= result->status == 0 && result->code == 0;

@@ -23,11 +23,6 @@ struct zmqnet_core_options sim_work_begin(struct sim_host_log *log);
  * attached. */
 void sim_work_shrink_limits(struct zn_task_pool *pool);
 
-/* These do for the core what zmqnet_service_open() and zmqnet_service_close() do. Call them after
- * opening a log, before closing the logs, and after closing them. */
-int sim_work_open(struct sim_host_log *log, struct zmqnet_diag *diag);
-void sim_work_stop(struct sim_host *host);
-void sim_work_close(struct sim_host *host);
 /* A thread: makes calls with idempotency keys, and an operator's requests, until the process is
  * told to terminate. */
 void *sim_work_main(void *host);

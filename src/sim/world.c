@@ -56,6 +56,8 @@ void sim_world_open(const struct sim_plan *plan)
             host->logs[log] = (struct sim_host_log){.host = host, .number = log};
     }
     sim_world.console = machine_new("operator", plan);
+    if (plan->service_open)
+        stpcpy(log_names[0], "first"); /* a service has a name */
     if (sim_is_managed())
         stpcpy(log_names[SIM_SYSTEM_LOG], ZN_SYSTEM_LOG);
     if (!sim_is_sharded())

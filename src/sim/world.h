@@ -17,6 +17,7 @@
  *   commands.c    what `zmqnet reload`, `wait`, `status` and `backup` do
  *   nemesis.c     faults
  *   service.c     main() of replicas and clients, and the service manager that restarts them
+ *   product.c     opens and closes the services of a replica
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
  *   watchers.c    the blocking queries of programs
@@ -52,9 +53,10 @@
 #include "sim/rules.h"
 #include "sim/subject.h"
 
-/* In a managed cluster: the directory of a machine, and the number of the hidden system log. */
+/* The directory of a managed machine, and of any service that zmqnet_service_open() opens. */
 #define SIM_MACHINE_DIR "/data/machine"
-#define SIM_SYSTEM_LOG 1
+#define SIM_MANAGED_LOGS_MAX 2
+#define SIM_SYSTEM_LOG SIM_MANAGED_LOGS_MAX /* the number of a managed cluster's hidden log */
 
 /* A host's line in the operator's peers file. */
 struct sim_listing {
@@ -185,7 +187,8 @@ struct sim_incarnation {
     uint32_t version; /* the version that was installed when the process started */
     unsigned release; /* the same for the release of a service (releases.h) */
     bool is_other_program;
-    unsigned logs_n; /* number of logs that the process opens */
+    unsigned logs_n;                /* number of logs that the process opens */
+    struct zmqnet_service *service; /* NULL unless zmqnet_service_open() has opened the node */
     zmqnet_node *node;
     bool terminate, hang_up;   /* the process has received SIGTERM, or SIGHUP */
     uint32_t stop_snapshot_ms; /* the process's value for the option of the same name */
@@ -323,7 +326,7 @@ static inline bool sim_host_has_state(const struct sim_host *host)
     return host->listing.listed && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER);
 }
 
-static inline bool sim_is_managed(void) { return sim_world.plan->managed > 0; }
+static inline bool sim_is_managed(void) { return sim_world.plan->managed; }
 
 static inline bool sim_is_sharded(void) { return sim_world.plan->shard_replicas > 0; }
 

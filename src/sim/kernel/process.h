@@ -13,6 +13,7 @@
 #include "sim/kernel/machine.h"
 
 #define SIM_DESCRIPTORS_MAX 512
+#define SIM_VARIABLES_MAX 16
 
 /* A simulated process. The struct stays valid after the process has died. */
 struct sim_process {
@@ -29,6 +30,9 @@ struct sim_process {
     uint64_t injected_error_us;     /* when a fault last made a call fail; 0: never */
     unsigned sigterm_holds_n;       /* os/sigterm.h */
     struct sim_event *held_sigterm; /* delivers the signal that is being held back; or NULL */
+    char *environment[SIM_VARIABLES_MAX + 1];
+    bool catches_signals; /* os/program.h: signals then go to the pipe `signal_fd` */
+    int signal_fd;
 };
 
 /* Starts a process whose main thread calls `run`. The process exits when `run` returns. */
@@ -48,6 +52,11 @@ void sim_power_off(struct sim_machine *machine, uint64_t until_us);
 /* Returns the process of the running thread. Returns NULL inside an event, which has no process. */
 struct sim_process *sim_this_process(void);
 struct sim_machine *sim_this_machine(void);
+
+/* Adds a variable to the environment of this process, unless `value` is NULL. */
+void sim_set_variable(const char *name, const char *value);
+/* Sends a signal to this process. Does nothing unless the process catches signals. */
+void sim_raise(unsigned char signal);
 
 /* Starts another thread in this process, and returns its id. */
 uintptr_t sim_thread_start(void *(*run)(void *), void *arg);

@@ -3,9 +3,7 @@
 #include "os/thread.h"
 
 #include <errno.h>
-#include <stdio.h>
 
-#include "os/program.h"
 #include "os/signals.h"
 #include "os/sigterm.h"
 #include "sim/kernel/fiber.h"
@@ -91,22 +89,3 @@ void zn_sigterm_release(void)
 }
 
 bool zn_sigterm_is_pending(void) { return sim_this_process()->held_sigterm != NULL; }
-
-/* os/program.h. A simulated process has no environment, and no standard error. */
-
-void zn_program_host_name(char *name, size_t size)
-{
-    snprintf(name, size, "%s", sim_this_machine()->name);
-}
-
-char *const *zn_program_environment(void) { return nullptr; }
-
-void zn_program_print(const char *line) { (void)line; }
-
-bool zn_program_catch_signals(int pipe_fd)
-{
-    (void)pipe_fd;
-    return true;
-}
-
-void zn_program_release_signals(void) {}

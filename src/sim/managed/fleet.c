@@ -20,6 +20,14 @@ void sim_credential_revoke(struct sim_credential *credential)
         credential->revoked_us = sim_now_us();
 }
 
+unsigned sim_fleet_count_served_logs(const struct sim_host *host)
+{
+    bool is_omitted = host->omits_log;
+    SIM_EACH_REPLICA (other)
+        is_omitted |= other->listing.listed && other->omits_log;
+    return sim_world.plan->logs - is_omitted;
+}
+
 unsigned sim_fleet_count_machines(void)
 {
     unsigned n = 0;

@@ -19,10 +19,16 @@ struct sim_credential {
     uint64_t revoked_us;
 };
 
+struct sim_last_append {
+    uint64_t begun_us, log_id, link;
+};
+
 struct sim_site {
     /* How the host's next process opens its node. */
     bool creates, sets_aside;
     char token[ZMQNET_TOKEN_MAX];
+    const char *restore;         /* the option of the second log, or NULL */
+    bool omits_log_after_reopen; /* the next ZMQNET_EREOPEN sets the host's `omits_log` */
 
     bool makes_calls;
     bool is_probed; /* the host makes calls even while the plan's load pauses */
@@ -38,9 +44,10 @@ struct sim_site {
     uint64_t polled_us;
 
     /* The last append and the last broadcast of this host that have succeeded. */
-    struct {
-        uint64_t begun_us, log_id, link;
-    } append;
+    union {
+        struct sim_last_append append;
+        struct sim_last_append appends[SIM_MANAGED_LOGS_MAX];
+    };
     struct {
         uint64_t begun_us;
         uint32_t acks_needed;
@@ -49,7 +56,12 @@ struct sim_site {
 
 struct sim_fleet {
     struct sim_site sites[SIM_HOSTS_MAX];
-    uint64_t log_id;       /* of the operator's cluster; 0 if it is not known yet */
+    uint64_t log_id; /* of the operator's cluster; 0 if it is not known yet */
+    /* The second log. A recovery may give it another id, which must then contain `promised`. */
+    struct {
+        uint64_t log_id, promised;
+        bool may_be_recovered;
+    } second;
     uint32_t faults_aimed; /* of the plan's `operation_faults` */
 };
 
@@ -60,7 +72,7 @@ static inline struct sim_site *sim_site_of(const struct sim_host *host)
     return &sim_fleet.sites[host->number];
 }
 
-static inline bool sim_fleet_has_log(void) { return sim_world.plan->managed == 1; }
+static inline bool sim_fleet_has_log(void) { return sim_world.plan->logs > 0; }
 
 static inline bool sim_fleet_votes(const struct sim_host *host)
 {
@@ -70,6 +82,10 @@ static inline bool sim_fleet_votes(const struct sim_host *host)
 
 struct sim_credential *sim_credential_new(const char *owner);
 void sim_credential_revoke(struct sim_credential *credential);
+
+/* Returns how many of the first logs must serve the host. A log that any machine of the cluster has
+ * not opened need not serve. */
+unsigned sim_fleet_count_served_logs(const struct sim_host *host);
 
 unsigned sim_fleet_count_machines(void);
 unsigned sim_fleet_count_voters(void);

@@ -22,6 +22,7 @@ struct sim_call {
     struct sim_host *caller; /* NULL for a thief */
     const struct sim_credential *credential;
     uint64_t begun_us;
+    unsigned log; /* of an append */
     bool is_never_applied;
     uint64_t last_link; /* the newest link that ends with this append, or 0 */
     bool is_in_acknowledged_list;

@@ -38,9 +38,10 @@ static int call(zmqnet_node *client)
     struct sim_call *call = sim_ledger_call_new(host, sim_site_of(host)->credential);
     zmqnet_receipt *receipt = NULL;
     zmqnet_result *result = NULL;
-    int rc = sim_fleet_has_log()
-                 ? zmqnet_raft_submit(client, NULL, &call->id, sizeof call->id, NULL, &result)
-                 : zmqnet_broadcast(client, &call->id, sizeof call->id, NULL, &receipt);
+    int rc =
+        sim_fleet_has_log()
+            ? zmqnet_raft_submit(client, sim_log_name(0), &call->id, sizeof call->id, NULL, &result)
+            : zmqnet_broadcast(client, &call->id, sizeof call->id, NULL, &receipt);
     if (result)
         sim_managed_check_result(result, call);
     zmqnet_result_free(&result);
@@ -58,7 +59,8 @@ static int run_as_worker(struct sim_operation *op)
     if (rc == 0)
         rc = zmqnet_start(client);
     if (rc == 0 && op->kind == SIM_OPERATION_BACKUP)
-        rc = zmqnet_raft_backup(client, NULL, op->path, TIMEOUT_MS, &index, &op->diag);
+        rc = zmqnet_raft_backup(client, sim_log_name(op->log), op->path, TIMEOUT_MS, &index,
+                                &op->diag);
     else if (rc == 0)
         rc = call(client);
     zmqnet_close(&client);
@@ -100,6 +102,19 @@ static void *operation_main(void *arg)
     return NULL;
 }
 
+/* `floor` is that of the second log before the recovery. A failed attempt may have committed. */
+static void note_recovery(const struct sim_operation *op, uint64_t floor)
+{
+    auto second = &sim_fleet.second;
+    if (op->rc == ZMQNET_ECONFIG || op->rc == ZMQNET_ESTATE)
+        return;
+    if (op->rc != 0 || op->recovery.may_have_lost_writes)
+        second->promised = 0;
+    else if (!second->may_be_recovered)
+        second->promised = floor;
+    second->may_be_recovered = true;
+}
+
 int sim_operation_try(struct sim_operation *op, struct sim_host *host)
 {
     const char *kind = kind_names[op->kind];
@@ -109,6 +124,7 @@ int sim_operation_try(struct sim_operation *op, struct sim_host *host)
     op->rc = ZMQNET_EUNKNOWN;
     op->diag = (struct zmqnet_diag){0};
     sim_note(SIM_STORY, "OPERATOR", "%s$ %s %s", host->name, kind, op->name ? op->name : "");
+    const uint64_t floor = sim_ledger_floor(sim_fleet.second.log_id);
     const struct sim_process *process = sim_process_start(host->machine, operation_main, op);
     wait = sim_wait_for(host);
     while (sim_process_runs(process)) {
@@ -118,6 +134,8 @@ int sim_operation_try(struct sim_operation *op, struct sim_host *host)
     }
     sim_note(SIM_STORY, "OPERATOR", "%s$ %s: %s %s", host->name, kind, zmqnet_error_name(op->rc),
              op->rc == 0 ? op->recovery.text : op->diag.text);
+    if (op->kind == SIM_OPERATION_RECOVER && host->listing.listed)
+        note_recovery(op, floor);
     return op->rc;
 }
 

@@ -31,6 +31,7 @@ struct sim_operation {
     enum sim_operation_kind kind;
     const char *name; /* of a machine or a client; for INVITE, of a role */
     const char *path; /* of a grant or a backup */
+    unsigned log;     /* of a backup */
     bool is_stolen, sets_aside;
     char token[ZMQNET_TOKEN_MAX]; /* the result of INVITE, and the input of JOIN */
     struct zmqnet_recovery recovery;

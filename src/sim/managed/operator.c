@@ -5,6 +5,7 @@
 
 #include "base/units.h"
 #include "sim/managed/documents.h"
+#include "sim/managed/ledger.h"
 #include "sim/managed/operations.h"
 #include "sim/nemesis.h"
 #include "sim/service.h"
@@ -55,8 +56,9 @@ static void await_calls_since(struct sim_host *host, uint64_t since_us)
     struct sim_site *site = sim_site_of(host);
     const struct sim_wait wait = {host, since_us};
     site->is_probed = true;
-    while (sim_fleet_has_log() && site->append.begun_us < since_us)
-        sim_keep_waiting(&wait, "no append succeeds");
+    for (unsigned log = 0; log < sim_fleet_count_served_logs(host); log++)
+        while (site->appends[log].begun_us < since_us)
+            sim_keep_waiting(&wait, "log %u: no append succeeds", log);
     while (site->broadcast.begun_us < since_us)
         sim_keep_waiting(&wait, "no broadcast succeeds");
     site->is_probed = false;
@@ -103,6 +105,20 @@ static const struct sim_host *find_laggard(void)
     return NULL;
 }
 
+/* The recipes judge the first log themselves. */
+static void check_second_log(const struct sim_host *host)
+{
+    const struct sim_last_append *append = &sim_site_of(host)->appends[1];
+    auto second = &sim_fleet.second;
+    if (append->log_id != second->log_id && second->log_id != 0 && !second->may_be_recovered)
+        SIM_FAIL(ONE_LOG, host, "log 1: appends to another log, although nobody has recovered");
+    const uint64_t lost_n = sim_ledger_count_lost(second->promised, append->link);
+    if (lost_n > 0)
+        SIM_FAIL(LINEARIZABLE, host, "log 1: a recovery has silently lost %" PRIu64 " appends",
+                 lost_n);
+    *second = (typeof(*second)){.log_id = append->log_id};
+}
+
 static void check_calls(struct sim_host *host, uint64_t since_us)
 {
     struct sim_site *site = sim_site_of(host);
@@ -116,6 +132,8 @@ static void check_calls(struct sim_host *host, uint64_t since_us)
         sim_fleet.log_id = site->append.log_id;
     if (site->append.log_id != sim_fleet.log_id)
         SIM_FAIL(ONE_LOG, host, "appends to another log than the rest of its cluster");
+    if (sim_fleet_count_served_logs(host) > 1)
+        check_second_log(host);
 }
 
 void sim_managed_settle(void)
@@ -155,6 +173,7 @@ void sim_managed_wipe(struct sim_host *host)
     sim_note(SIM_STORY, host->name, "has an empty disk");
     sim_disk_replace(host->machine->disk, "/data", true);
     host->disks_lost++;
+    host->omits_log = false;
     *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};
 }
 

@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/managed/process.h"
 
+#include <signal.h>
 #include <string.h>
 
 #include "base/units.h"
 #include "sim/managed/documents.h"
 #include "sim/managed/program.h"
+#include "sim/product.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
+#include "zmqnet_service.h"
 
+#define LISTEN "0.0.0.0"
 #define GRACE_MS 1000
 #define POLL_US (200 * ZN_MS)
 
@@ -62,23 +67,31 @@ static bool is_refusal(int code)
     return code == ZMQNET_ESECURITY || code == ZMQNET_EHASDATA || code == ZMQNET_ECONFIG;
 }
 
-static void poll_machine(struct sim_host *host)
+/* `rc` is an error of zmqnet_cluster_check() or of zmqnet_service_run(). */
+static void end_with(struct sim_host *host, int rc, const struct zmqnet_diag *diag)
 {
     struct sim_site *site = sim_site_of(host);
+    if (rc == ZMQNET_ECLOSED || (rc != ZMQNET_EREOPEN && !site->is_joining)) {
+        sim_service_give_up(host, rc, diag->text);
+        return;
+    }
+    sim_note(SIM_STORY, host->name, "ends with %s: %s", zmqnet_error_name(rc), diag->text);
+    if (is_refusal(rc))
+        site->refusal = *diag;
+    host->omits_log |= rc == ZMQNET_EREOPEN && site->omits_log_after_reopen;
+    host->gave_up = rc == ZMQNET_EREOPEN ? 0 : rc;
+    sim_service_terminate(host);
+}
+
+static void poll_machine(struct sim_host *host)
+{
     enum zmqnet_cluster_state state;
     struct zmqnet_diag diag = {0};
     int rc = zmqnet_cluster_check(host->now.node, &state, &diag);
-    if (rc == 0) {
+    if (rc == 0)
         note_state(host, state);
-    } else if (rc == ZMQNET_ECLOSED || (rc != ZMQNET_EREOPEN && !site->is_joining)) {
-        sim_service_give_up(host, rc, diag.text);
-    } else {
-        sim_note(SIM_STORY, host->name, "ends with %s: %s", zmqnet_error_name(rc), diag.text);
-        if (is_refusal(rc))
-            site->refusal = diag;
-        host->gave_up = rc == ZMQNET_EREOPEN ? 0 : rc;
-        sim_service_terminate(host);
-    }
+    else if (!host->now.service) /* otherwise zmqnet_service_run() has to notice the error */
+        end_with(host, rc, &diag);
     if (!host->logs[0].raft)
         return;
     struct zmqnet_raft_status status;
@@ -89,10 +102,29 @@ static void poll_machine(struct sim_host *host)
 
 /* ---- main() ---- */
 
-static int open_machine(struct sim_host *host, struct zmqnet_options *options,
+static struct zmqnet_raft_options log_options(struct sim_host_log *log)
+{
+    struct zmqnet_raft_options options = sim_managed_log_options(log);
+    options.on_event = on_log_event;
+    options.restore = log->number == 1 ? sim_site_of(log->host)->restore : NULL;
+    return options;
+}
+
+/* Like most users, the operator gives the service no name, and does not tell it to create. */
+static int open_service(struct sim_host *host, const struct zmqnet_options *options,
                         struct zmqnet_diag *diag)
 {
-    struct sim_site *site = sim_site_of(host);
+    const struct sim_site *site = sim_site_of(host);
+    sim_set_variable("ZMQNET_LISTEN", LISTEN);
+    sim_set_variable("ZMQNET_JOIN", *site->token ? site->token : NULL);
+    sim_set_variable("ZMQNET_SET_ASIDE", site->sets_aside ? "1" : NULL);
+    sim_set_variable("ZMQNET_ADVERTISE", sim_world.plan->dns ? host->name : NULL);
+    return sim_product_open(host, options, log_options(&host->logs[0]), diag);
+}
+
+static int open_node(struct sim_host *host, struct zmqnet_options options, struct zmqnet_diag *diag)
+{
+    const struct sim_site *site = sim_site_of(host);
     char token[ZMQNET_TOKEN_MAX]; /* the operator may change the site's while the open waits */
     memcpy(token, site->token, sizeof token);
     const struct zmqnet_cluster_options cluster = {
@@ -104,21 +136,29 @@ static int open_machine(struct sim_host *host, struct zmqnet_options *options,
         .on_end = on_end,
         .arg = host,
     };
-    options->listen = "0.0.0.0";
+    options.listen = LISTEN;
+    return zmqnet_cluster_open(&host->now.node, &cluster, &options, diag);
+}
+
+static int open_machine(struct sim_host *host, struct zmqnet_options *options,
+                        struct zmqnet_diag *diag)
+{
+    struct sim_site *site = sim_site_of(host);
     options->handler = sim_managed_handle;
     options->handler_arg = host;
     options->stop_snapshot_ms = host->now.stop_snapshot_ms;
-    int rc = zmqnet_cluster_open(&host->now.node, &cluster, options, diag);
+    int rc = sim_world.plan->service_open ? open_service(host, options, diag)
+                                          : open_node(host, *options, diag);
     if (rc == 0)
         sim_documents_check_opened();
     /* A machine stops serving before it stores its fence, so a crash may make it forget. */
     if (!site->has_stored_fence)
         site->fenced_us = 0;
-    if (rc != 0 || !sim_fleet_has_log())
-        return rc;
-    struct zmqnet_raft_options log = sim_managed_log_options(&host->logs[0]);
-    log.on_event = on_log_event;
-    return zmqnet_raft_open(&host->logs[0].raft, host->now.node, &log, diag);
+    for (unsigned log = sim_world.plan->service_open; rc == 0 && log < host->now.logs_n; log++) {
+        const struct zmqnet_raft_options further = log_options(&host->logs[log]);
+        rc = sim_product_open_log(&host->logs[log], &further, diag);
+    }
+    return rc;
 }
 
 static int open_client(struct sim_host *host, const struct zmqnet_options *options,
@@ -132,14 +172,18 @@ static int open_client(struct sim_host *host, const struct zmqnet_options *optio
     return rc;
 }
 
-static void serve(struct sim_host *host)
+static void *make_calls(void *arg)
 {
+    struct sim_host *host = arg;
     const struct sim_site *site = sim_site_of(host);
+    uintptr_t worker = 0;
     uint64_t interval_us = ZN_SECOND / sim_world.plan->calls_per_s;
     uint64_t next_call_us = 0;
     while (!host->now.terminate) {
         if (host->is_replica)
             poll_machine(host);
+        if (!worker && site->makes_calls && host->logs[0].now.pool)
+            worker = sim_thread_start(sim_work_main, host);
         if (sim_now_us() >= next_call_us) {
             next_call_us = sim_now_us() + sim_random_below(2 * interval_us + 1);
             host->now.burst += site->is_probed || sim_world.load == SIM_LOAD_FULL;
@@ -150,8 +194,21 @@ static void serve(struct sim_host *host)
         if (!host->now.terminate)
             sim_wait(host, sim_min(next_call_us, sim_now_us() + POLL_US));
     }
-    if (sim_one_in(2))
-        zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
+    sim_thread_join(worker);
+    sim_raise(SIGTERM);
+    return NULL;
+}
+
+static void serve(struct sim_host *host)
+{
+    struct zmqnet_diag diag;
+    uintptr_t caller = sim_thread_start(make_calls, host);
+    int rc = host->now.service ? zmqnet_service_run(host->now.service, &diag) : 0;
+    if (rc != 0)
+        end_with(host, rc, &diag);
+    else if (host->now.service && !host->now.terminate)
+        SIM_FAIL(GIVES_UP, host, "zmqnet_service_run() returns without a signal or an error");
+    sim_thread_join(caller);
 }
 
 void *sim_managed_host_main(void *arg)
@@ -172,10 +229,10 @@ void *sim_managed_host_main(void *arg)
     } else {
         sim_service_give_up(host, rc, diag.text);
     }
-    if (sim_one_in(8))
-        zmqnet_close(&host->now.node); /* either order works */
-    zmqnet_raft_close(&host->logs[0].raft);
-    zmqnet_close(&host->now.node);
+    sim_product_drain(host);
+    if (rc == 0 && !host->now.service && sim_one_in(2))
+        zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
+    sim_product_close(host);
     sim_service_check_leaks();
     return NULL;
 }

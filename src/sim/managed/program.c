@@ -4,7 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "sim/program.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
+#include "zmqnet_service.h"
 
 #define KEY "list"
 #define TIMEOUT_MS 3000
@@ -16,7 +19,12 @@ struct reply {
 static struct state {
     uint64_t link, held_link;
     struct reply reply;
-} states[SIM_REPLICAS_MAX];
+} states[SIM_REPLICAS_MAX][SIM_MANAGED_LOGS_MAX];
+
+static struct state *state_of(const struct sim_host_log *log)
+{
+    return &states[log->host->number][log->number];
+}
 
 static bool is_after_fence(const struct sim_host *host, const struct sim_call *call)
 {
@@ -51,7 +59,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
                  void *arg)
 {
     const struct sim_host_log *log = arg;
-    struct state *state = &states[log->host->number];
+    struct state *state = state_of(log);
     struct sim_call *append = admit(log->host, entry->body, entry->body_bytes, "its log");
     state->link = sim_ledger_extend(state->link, append);
     state->reply = (struct reply){entry->log_id, state->link};
@@ -63,29 +71,35 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 static int save_begin(void *arg)
 {
     const struct sim_host_log *log = arg;
-    states[log->host->number].held_link = states[log->host->number].link;
+    state_of(log)->held_link = state_of(log)->link;
     return 0;
 }
 
 static int save(FILE *to, void *arg)
 {
     const struct sim_host_log *log = arg;
-    return fwrite(&states[log->host->number].held_link, sizeof(uint64_t), 1, to) == 1 ? 0 : -1;
+    return fwrite(&state_of(log)->held_link, sizeof(uint64_t), 1, to) == 1 ? 0 : -1;
 }
 
 static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
     const struct sim_host_log *log = arg;
     (void)snapshot;
-    return fread(&states[log->host->number].link, sizeof(uint64_t), 1, from) == 1 ? 0 : -1;
+    return fread(&state_of(log)->link, sizeof(uint64_t), 1, from) == 1 ? 0 : -1;
 }
 
 static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
                    size_t *reply_bytes, void *arg)
 {
-    const struct sim_host_log *log = arg;
-    struct state *state = &states[log->host->number];
+    struct sim_host_log *log = arg;
+    struct state *state = state_of(log);
+    int code;
+    if (sim_work_execute(log, request, txn, reply, reply_bytes, &code))
+        return code;
+    if (zmqnet_txn_enter(txn, "append") != 0)
+        SIM_FAIL(CALLBACK, log->host, "is refused a command that it has not declared");
     struct sim_call *append = admit(log->host, request->body, request->body_bytes, "its log");
+    sim_work_add_some(log, request, txn);
     struct zmqnet_record record;
     uint64_t link = 0;
     if (zmqnet_txn_get(txn, KEY, strlen(KEY), &record))
@@ -101,8 +115,14 @@ struct zmqnet_raft_options sim_managed_log_options(struct sim_host_log *log)
 {
     const struct sim_plan *plan = sim_world.plan;
     struct zmqnet_raft_options options = {
-        .arg = log, .clients = true, .apply_in_loop = plan->apply_in_loop, .leases = plan->leases};
-    states[log->host->number] = (struct state){0};
+        .name = sim_log_name(log->number),
+        .program = SIM_PROGRAM_NAME,
+        .arg = log,
+        .clients = true,
+        .apply_in_loop = plan->apply_in_loop,
+        .leases = plan->leases,
+    };
+    *state_of(log) = (struct state){0};
     if (sim_is_transactional()) {
         options.execute = execute;
     } else {
@@ -114,7 +134,7 @@ struct zmqnet_raft_options sim_managed_log_options(struct sim_host_log *log)
     return options;
 }
 
-/* The callers check the records, so the hooks of record_hooks.h have nothing to do. */
+/* The callers check the list, so the hooks of record_hooks.h check only the work. */
 
 static bool before_entry(struct sim_host_log *log, const struct sim_effects *effects,
                          zmqnet_txn *txn)
@@ -128,17 +148,16 @@ static bool before_entry(struct sim_host_log *log, const struct sim_effects *eff
 static void after_entry(struct sim_host_log *log, const struct sim_effects *effects,
                         zmqnet_txn *txn)
 {
-    (void)log;
     (void)effects;
-    (void)txn;
+    sim_work_check_records(log, txn);
 }
 
 static void after_load(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot,
                        zmqnet_txn *txn)
 {
-    (void)log;
     (void)snapshot;
-    (void)txn;
+    if (txn)
+        sim_work_check_records(log, txn);
 }
 
 const struct sim_record_observer sim_managed_observer = {
@@ -158,12 +177,12 @@ static void note_end(const struct sim_call *call, const char *kind, int status)
 void sim_managed_check_result(const zmqnet_result *result, void *arg)
 {
     struct sim_call *call = arg;
-    struct sim_site *site = sim_site_of(call->caller);
+    struct sim_last_append *last = &sim_site_of(call->caller)->appends[call->log];
     struct reply reply;
     note_end(call, "append", result->status);
     if (result->status == ZMQNET_EUNKNOWN || result->status == ZMQNET_EREPLY)
         return;
-    if (result->status != 0) {
+    if (result->status != 0 || result->code == ZMQNET_CODE_NOT_YET) {
         sim_ledger_never_applied(call);
         return;
     }
@@ -171,11 +190,8 @@ void sim_managed_check_result(const zmqnet_result *result, void *arg)
         SIM_FAIL(INTEGRITY, call->caller, "gets a reply of %zu bytes", result->reply_bytes);
     memcpy(&reply, result->reply, sizeof reply);
     sim_ledger_acknowledge(call, reply.log_id, reply.link);
-    if (call->begun_us < site->append.begun_us)
-        return;
-    site->append.begun_us = call->begun_us;
-    site->append.log_id = reply.log_id;
-    site->append.link = reply.link;
+    if (call->begun_us >= last->begun_us)
+        *last = (struct sim_last_append){call->begun_us, reply.log_id, reply.link};
 }
 
 static void check_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
@@ -196,15 +212,18 @@ void sim_managed_call(struct sim_host *host)
     static const struct zmqnet_raft_call append = {.timeout_ms = TIMEOUT_MS};
     struct sim_call *call = sim_ledger_call_new(host, sim_site_of(host)->credential);
     zmqnet_node *node = host->now.node;
+    const unsigned logs_n = host->now.logs_n;
+    const bool is_broadcast = logs_n == 0 || sim_one_in(3);
+    call->log = is_broadcast ? 0 : sim_random_below(logs_n);
     int rc;
-    if (!sim_fleet_has_log() || sim_one_in(3))
+    if (is_broadcast)
         rc = zmqnet_broadcast_async(node, &call->id, sizeof call->id, &to_all, check_receipt, call);
     else if (host->is_replica)
-        rc = zmqnet_raft_append_async(host->logs[0].raft, &call->id, sizeof call->id, &append,
-                                      sim_managed_check_result, call);
+        rc = zmqnet_raft_append_async(host->logs[call->log].raft, &call->id, sizeof call->id,
+                                      &append, sim_managed_check_result, call);
     else
-        rc = zmqnet_raft_submit_async(node, NULL, &call->id, sizeof call->id, &append,
-                                      sim_managed_check_result, call);
+        rc = zmqnet_raft_submit_async(node, sim_log_name(call->log), &call->id, sizeof call->id,
+                                      &append, sim_managed_check_result, call);
     if (rc != 0)
         sim_ledger_never_applied(call);
 }

@@ -2,6 +2,7 @@
 /*
  * The program of a managed cluster, and the calls to it. Its state is one link of ledger.h. With
  * `transactions=1` that link is a record, and otherwise it is the state of a hand-written machine.
+ * With `core=1`, it also has the timers, tasks and idempotency keys of sim/work.h.
  *
  * The callbacks fail the run if they get a call that began after its credential was revoked. The
  * calls fail the run if a machine acknowledges a call that began while the machine was fenced.

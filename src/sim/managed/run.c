@@ -9,6 +9,7 @@
 #include "sim/nemesis.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
+#include "sim/work.h"
 
 #define REVOKED_CALLS_US (2 * ZN_SECOND)
 
@@ -141,6 +142,7 @@ static void *console_main(void *unused)
     sim_nemesis_finish();
 
     sim_managed_settle();
+    sim_work_await_all();
     sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_CALL}, sim_fleet_any(NULL));
     SIM_EACH_HOST (host)
         sim_service_stop(host);
@@ -150,11 +152,11 @@ static void *console_main(void *unused)
 static void fit(struct sim_plan *plan)
 {
     plan->members = (uint32_t)sim_min(plan->members, SIM_MANAGED_MACHINES_MAX - 2);
-    plan->logs = 1;
+    plan->logs = (uint32_t)sim_min(plan->logs, SIM_MANAGED_LOGS_MAX);
     plan->sharing = 0;
     plan->shard_replicas = 0;
     plan->state_on_disk = 0;
-    plan->core = 0;
+    plan->core &= plan->logs > 0;
     plan->log_entries = 0;
     plan->disk_fills = 0;
     plan->checks_costs = 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "sim/swarm.h"
 #include "base/rand.h"
 #include "sim/kernel/event.h"
 #include "sim/managed/managed.h"
@@ -22,9 +23,18 @@ static uint32_t any_magnitude(struct zn_rand *r, uint32_t most)
     return 1 + below(r, limit > 0 ? limit : 1);
 }
 
+/* Most seeds run the default product: a service with the core, from zmqnet_service_open(). */
+static void draw_program(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->service_open = !one_in(r, 6);
+    plan->transactions = !one_in(r, 8);
+    plan->core = plan->transactions && !one_in(r, 8);
+    if (plan->core)
+        sim_swarm_draw_work(plan, r);
+}
+
 static void draw_machines(struct sim_plan *plan, struct zn_rand *r)
 {
-    plan->transactions = one_in(r, 2);
     plan->apply_in_loop = one_in(r, 3);
     plan->leases = one_in(r, 4);
     plan->snapshot_entries = PICK(r, 0, 20, 100);
@@ -102,13 +112,15 @@ void sim_managed_draw(struct sim_plan *plan, uint32_t seed)
     zn_rand_seed(&r, ~(uint64_t)seed);
     sim_plan_init(plan);
     plan->seed = seed;
-    plan->managed = one_in(&r, 8) ? 2 : 1;
+    plan->managed = 1;
+    plan->logs = PICK(&r, 0, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2);
     plan->members = PICK(&r, 1, 1, 2, 2, 3, 3, 3, 4);
     plan->witnesses = plan->members == 2 && one_in(&r, 4);
     plan->observers = one_in(&r, 10);
     plan->clients = PICK(&r, 0, 1, 1);
     plan->dns = one_in(&r, 6);
     plan->idle_recipes = one_in(&r, 5) ? SIM_LOAD_NO_CALLS : SIM_LOAD_FULL;
+    draw_program(plan, &r);
     draw_machines(plan, &r);
     for (uint32_t i = 0, n = PICK(&r, 1, 2, 3, 5); i < n; i++) {
         const struct sim_step step = draw_recipe(&r, 500 + i * RECIPE_MS);
@@ -122,6 +134,7 @@ void sim_managed_vary(struct sim_plan *plan, uint32_t seed)
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);
     plan->seed = seed;
+    draw_program(plan, &r);
     draw_machines(plan, &r);
     draw_faults(plan, &r, PICK(&r, 1, 1, 2, 4));
 }

@@ -97,8 +97,8 @@ static void make_calls(zmqnet_node *node, const struct sim_credential *credentia
     int rc =
         zmqnet_broadcast_async(node, &call->id, sizeof call->id, &to_any, ignore_receipt, NULL);
     assert(rc == 0);
-    rc = zmqnet_raft_submit_async(node, NULL, &call->id, sizeof call->id, &append, ignore_result,
-                                  NULL);
+    rc = zmqnet_raft_submit_async(node, sim_log_name(0), &call->id, sizeof call->id, &append,
+                                  ignore_result, NULL);
     assert(rc == 0);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/apply/round.h"
 #include "service/core/core.h"
+#include "service/pool.h"
 #include "sim/kernel/memory.h"
 #include "sim/model.h"
 #include "sim/rollouts.h"
@@ -11,6 +12,7 @@
 
 SIM_WRAP(zn_round_execute);
 SIM_WRAP(zn_txn_abort_for_memory);
+SIM_WRAP(zn_task_pool_open);
 SIM_WRAP(zn_core_execute);
 SIM_WRAP(zn_work_recover);
 SIM_WRAP(zn_records_load);
@@ -39,6 +41,37 @@ struct zn_effects __wrap_zn_txn_abort_for_memory(struct zmqnet_txn *txn)
 }
 
 /* ---- the service core ---- */
+
+/* The rollouts need the callbacks that only the packages have. */
+static int open_pool_of_package(struct sim_host_log *log, const struct zmqnet_core_options *options,
+                                struct zmqnet_diag *diag)
+{
+    int rc = zn_task_pool_open_undescribed(&log->now.pool, options, diag);
+    if (rc != 0)
+        return rc;
+    struct zn_release *release = zn_service_driver_release(zn_task_pool_driver(log->now.pool));
+    rc = sim_rollouts_describe(log, release, diag);
+    release->limits.key_lifetime_us = options->key_lifetime_ms * ZN_MS;
+    return rc;
+}
+
+/* A process opens its services in the order of their logs. */
+int __wrap_zn_task_pool_open(struct zn_task_pool **pool, const struct zmqnet_core_options *options,
+                             struct zmqnet_diag *diag)
+{
+    struct sim_host_log *log = sim_this_host()->logs;
+    while (log->now.pool)
+        log++;
+    int rc = sim_is_managed() ? __real_zn_task_pool_open(&log->now.pool, options, diag)
+                              : open_pool_of_package(log, options, diag);
+    *pool = log->now.pool;
+    if (rc != 0)
+        return rc;
+    if (log->number > 0)
+        zn_task_pool_set_sibling(*pool, log[-1].now.pool);
+    sim_work_shrink_limits(*pool);
+    return 0;
+}
 
 int __wrap_zn_core_execute(struct zn_core *core, const struct zmqnet_request *request,
                            zmqnet_txn *txn, const void **reply, size_t *reply_bytes)

@@ -24,7 +24,7 @@ def trace(done):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("seed", [1, 3, 4], ids=["variation", "scenario", "drawn"])
+@pytest.mark.parametrize("seed", [1, 2, 5, 9], ids=["variation", "managed", "scenario", "drawn"])
 def test_a_printed_plan_is_the_same_run(tmp_path, seed):
     first = simulate("random", "--seed", str(seed))
     assert first.stdout.startswith("# A variation of the plan ") == (seed == 1)
