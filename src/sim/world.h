@@ -55,6 +55,7 @@
 
 /* The directory of a managed machine, and of any service that zmqnet_service_open() opens. */
 #define SIM_MACHINE_DIR "/data/machine"
+#define SIM_FOREIGN_FILE "notes.txt" /* may be in the subdirectory `log`, and must survive */
 #define SIM_MANAGED_LOGS_MAX 2
 #define SIM_SYSTEM_LOG SIM_MANAGED_LOGS_MAX /* the number of a managed cluster's hidden log */
 

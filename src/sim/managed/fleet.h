@@ -35,8 +35,9 @@ struct sim_site {
     struct sim_credential *credential;
 
     bool is_joining;
-    bool may_be_fenced; /* the operator has started to remove the machine, or to drop it */
-    uint64_t fenced_us; /* when the machine first reported that it is fenced, or 0 */
+    bool has_closed_data; /* in its own cluster, so that a join needs consent */
+    bool may_be_fenced;   /* the operator has started to remove the machine, or to drop it */
+    uint64_t fenced_us;   /* when the machine first reported that it is fenced, or 0 */
     bool has_stored_fence;
     /* Why the option `join` was last refused for good. The code is 0 if it was not. */
     struct zmqnet_diag refusal;

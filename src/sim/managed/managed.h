@@ -7,6 +7,7 @@
  *
  *   swarm.c       draws the plan of a seed
  *   run.c         one run: creates the cluster, follows the steps, and checks liveness
+ *   closed_logs.c the recipes in which a log is not opened
  *   recoveries.c  the recipes that recover
  *   changes.c     the recipes that remove machines, and that change keys and addresses
  *   joins.c       the recipes that add machines

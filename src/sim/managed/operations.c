@@ -134,6 +134,9 @@ int sim_operation_try(struct sim_operation *op, struct sim_host *host)
     }
     sim_note(SIM_STORY, "OPERATOR", "%s$ %s: %s %s", host->name, kind, zmqnet_error_name(op->rc),
              op->rc == 0 ? op->recovery.text : op->diag.text);
+    if (op->kind == SIM_OPERATION_JOIN && op->rc == 0 && !op->sets_aside &&
+        sim_site_of(host)->has_closed_data)
+        SIM_FAIL(CLUSTER, host, "has joined without consent, although a closed log has data");
     if (op->kind == SIM_OPERATION_RECOVER && host->listing.listed)
         note_recovery(op, floor);
     return op->rc;

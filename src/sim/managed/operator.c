@@ -51,7 +51,7 @@ void sim_managed_aim_fault(struct sim_host *host)
 
 /* ---- waiting ---- */
 
-static void await_calls_since(struct sim_host *host, uint64_t since_us)
+static void await_appends_since(struct sim_host *host, uint64_t since_us)
 {
     struct sim_site *site = sim_site_of(host);
     const struct sim_wait wait = {host, since_us};
@@ -59,6 +59,17 @@ static void await_calls_since(struct sim_host *host, uint64_t since_us)
     for (unsigned log = 0; log < sim_fleet_count_served_logs(host); log++)
         while (site->appends[log].begun_us < since_us)
             sim_keep_waiting(&wait, "log %u: no append succeeds", log);
+    site->is_probed = false;
+}
+
+void sim_managed_await_appends(struct sim_host *host) { await_appends_since(host, sim_now_us()); }
+
+static void await_calls_since(struct sim_host *host, uint64_t since_us)
+{
+    struct sim_site *site = sim_site_of(host);
+    const struct sim_wait wait = {host, since_us};
+    await_appends_since(host, since_us);
+    site->is_probed = true;
     while (site->broadcast.begun_us < since_us)
         sim_keep_waiting(&wait, "no broadcast succeeds");
     site->is_probed = false;
@@ -165,6 +176,16 @@ void sim_managed_await_fence(struct sim_host *host)
 
 /* ---- machines ---- */
 
+void sim_managed_leave_foreign_file(const struct sim_host *host)
+{
+    struct sim_disk *disk = host->machine->disk;
+    if (!host->is_replica || !sim_one_in(2))
+        return;
+    sim_disk_replace(disk, SIM_MACHINE_DIR, true);
+    sim_disk_replace(disk, SIM_MACHINE_DIR "/log", true);
+    sim_disk_replace(disk, SIM_MACHINE_DIR "/log/" SIM_FOREIGN_FILE, false);
+}
+
 void sim_managed_wipe(struct sim_host *host)
 {
     if (sim_one_in(2))
@@ -172,6 +193,7 @@ void sim_managed_wipe(struct sim_host *host)
     sim_service_kill(host);
     sim_note(SIM_STORY, host->name, "has an empty disk");
     sim_disk_replace(host->machine->disk, "/data", true);
+    sim_managed_leave_foreign_file(host);
     host->disks_lost++;
     host->omits_log = false;
     *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};

@@ -11,13 +11,17 @@ void sim_managed_take_break(void);
  * `operation_faults` left. */
 void sim_managed_aim_fault(struct sim_host *host);
 
-/* Waits until an append and a broadcast that begin from now on have succeeded at the host. */
+/* Waits until an append to each log that begins from now on has succeeded at the host. */
+void sim_managed_await_appends(struct sim_host *host);
+/* The same, and also for a broadcast to all machines. */
 void sim_managed_await_calls(struct sim_host *host);
 /* Waits until the machines of the cluster are ready, all hosts have the same document, and calls
  * succeed everywhere. Clients with a revoked key do not count. */
 void sim_managed_settle(void);
 void sim_managed_await_fence(struct sim_host *host);
 
+/* Sometimes puts SIM_FOREIGN_FILE on the empty disk of a machine. */
+void sim_managed_leave_foreign_file(const struct sim_host *host);
 /* Stops the host, and gives it an empty disk. */
 void sim_managed_wipe(struct sim_host *host);
 /* Takes the host out of the operator's cluster. */

@@ -34,6 +34,15 @@ enum sim_recovery {
     SIM_RECOVERY_AFTER_ABSENCE, /* the survivor was down while the others rotated their keys */
 };
 
+/* When the second log is not open. */
+enum sim_closure {
+    SIM_CLOSURE_AT_ONE,
+    SIM_CLOSURE_IN_REMOVAL,      /* of a running machine, which must be refused */
+    SIM_CLOSURE_BEFORE_RECOVERY, /* during the removal of a dead machine, which a recovery follows */
+    SIM_CLOSURE_IN_RECOVERY,
+    SIM_CLOSURE_BEFORE_RESTORE, /* the log is new at its machine, and starts from a backup */
+};
+
 /* ---- joins.c ---- */
 
 void sim_managed_create(struct sim_host *host);
@@ -70,5 +79,10 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how);
 /* Destroys files of the machine's logs. One of several machines must heal by itself. A machine that
  * is alone must refuse calls until it has recovered from a backup. */
 void sim_managed_damage(struct sim_host *host, bool is_alone);
+
+/* ---- closed_logs.c ---- */
+
+/* Requires a plan with two logs. Both are open again afterwards. */
+void sim_managed_close_log(struct sim_host *host, enum sim_closure how);
 
 #endif

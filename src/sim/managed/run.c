@@ -56,6 +56,7 @@ static void *recipe_main(void *unused)
             sim_managed_rotate(host, step->amount == 1);
         break;
     case SIM_DO_DAMAGE: sim_managed_damage(host, step->amount == 1); break;
+    case SIM_DO_OMIT_LOG: sim_managed_close_log(host, step->amount); break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
         revoke_and_grant(target->is_replica ? &sim_world.hosts[SIM_REPLICAS_MAX] : target,
@@ -79,7 +80,8 @@ static void *recipe_main(void *unused)
 static uintptr_t begin_recipe(const struct sim_step *step)
 {
     char text[SIM_STEP_TEXT_MAX];
-    if (!sim_action_is_managed(step->action) ||
+    bool omits_log = step->action == SIM_DO_OMIT_LOG && sim_world.plan->logs > 1;
+    if (!(sim_action_is_managed(step->action) || omits_log) ||
         step->amount > sim_actions[step->action].amount_max) {
         sim_verdict_skip(step);
         return 0;
@@ -100,6 +102,7 @@ static void form_cluster(const struct sim_plan *plan)
     SIM_EACH_HOST (host) {
         host->listing.port = ZMQNET_CLUSTER_PORT; /* the nemesis may strike it before it joins */
         sim_site_of(host)->credential = sim_credential_new(host->name);
+        sim_managed_leave_foreign_file(host);
     }
     struct sim_host *next = sim_world.hosts;
     sim_managed_create(next++);

@@ -90,7 +90,7 @@ static void draw_faults(struct sim_plan *plan, struct zn_rand *r, uint32_t fault
     }
 }
 
-static struct sim_step draw_recipe(struct zn_rand *r, uint32_t at_ms)
+static struct sim_step draw_recipe(const struct sim_plan *plan, struct zn_rand *r, uint32_t at_ms)
 {
     struct sim_step step = {.at_ms = at_ms, .role = ZMQNET_ROLE_MEMBER};
     step.action = PICK(r, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN, SIM_DO_JOIN_RACE,
@@ -98,6 +98,8 @@ static struct sim_step draw_recipe(struct zn_rand *r, uint32_t at_ms)
                        SIM_DO_EXPEL, SIM_DO_ROTATE, SIM_DO_ROTATE, SIM_DO_REVOKE, SIM_DO_REVOKE,
                        SIM_DO_READDRESS, SIM_DO_READDRESS, SIM_DO_RECOVER, SIM_DO_RECOVER,
                        SIM_DO_RECOVER, SIM_DO_RECOVER, SIM_DO_DAMAGE, SIM_DO_DAMAGE);
+    if (plan->logs > 1 && one_in(r, 2))
+        step.action = SIM_DO_OMIT_LOG;
     step.target = one_in(r, 4) ? SIM_TARGET_LEADER : below(r, MACHINES);
     step.for_ms = any_magnitude(r, 3000);
     step.amount = below(r, sim_actions[step.action].amount_max + 1);
@@ -123,7 +125,7 @@ void sim_managed_draw(struct sim_plan *plan, uint32_t seed)
     draw_program(plan, &r);
     draw_machines(plan, &r);
     for (uint32_t i = 0, n = PICK(&r, 1, 2, 3, 5); i < n; i++) {
-        const struct sim_step step = draw_recipe(&r, 500 + i * RECIPE_MS);
+        const struct sim_step step = draw_recipe(plan, &r, 500 + i * RECIPE_MS);
         sim_plan_add(plan, &step);
     }
     draw_faults(plan, &r, PICK(&r, 0, 2, 4, 8, 16));

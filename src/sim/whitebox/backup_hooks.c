@@ -73,6 +73,8 @@ int __wrap_zn_fs_unlink(int dir, const char *name)
     const struct sim_inode *directory = backups_directory(dir);
     if (directory && name[0] != '.')
         check_removal(directory, name);
+    if (strcmp(name, SIM_FOREIGN_FILE) == 0)
+        SIM_FAIL(DURABILITY, sim_this_host(), "deletes a file that belongs to somebody else");
     return __real_zn_fs_unlink(dir, name);
 }
 
