@@ -15,6 +15,7 @@
 #include "base/host_port.h"
 #include "cluster/internal.h"
 #include "log/actor/actor.h"
+#include "log/group/group.h"
 #include "mesh/loop/module.h"
 #include "os/clock.h"
 
@@ -69,6 +70,12 @@ void zn_candidates_add(struct zn_candidates *candidates, const char *name, const
 
 /* ---- this machine's own reports ---- */
 
+static json_t *write_report(const char *machine, const struct zmqnet_raft_status *status,
+                            const zmqnet_raft *log, uint32_t version)
+{
+    return zn_view_write_report(machine, status, version, zn_group_count_voters(log->group));
+}
+
 json_t *zn_sync_reports(struct zn_cluster *cluster)
 {
     const struct zn_logs *logs = zn_logs_of(cluster->node);
@@ -81,12 +88,12 @@ json_t *zn_sync_reports(struct zn_cluster *cluster)
     for (size_t i = 0; i < n; i++)
         zn_log_names_erase(&dormant, status->logs[i].name);
     for (size_t i = 0; i < n; i++)
-        zn_json_append(&reports, zn_view_write_report(status->name, &status->logs[i],
-                                                      handles[i]->actor->options->version));
+        zn_json_append(&reports, write_report(status->name, &status->logs[i], handles[i],
+                                              handles[i]->actor->options->version));
     if (cluster->system_log) {
         struct zmqnet_raft_status log;
         zn_log_describe(cluster->system_log, &log, status->peers, status->peers_n);
-        zn_json_append(&reports, zn_view_write_report(status->name, &log, 1));
+        zn_json_append(&reports, write_report(status->name, &log, cluster->system_log, 1));
     }
     for (size_t i = 0; i < dormant.n; i++)
         zn_json_append(&reports, zn_view_write_dormant(dormant.at[i]));

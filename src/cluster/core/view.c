@@ -26,7 +26,7 @@ static void put_number(json_t **object, const char *member, uint64_t number)
 }
 
 json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_status *log,
-                             uint32_t version)
+                             uint32_t version, unsigned voters_n)
 {
     json_t *report = json_object(), *members = json_object();
     bool leads = strcmp(log->leader, machine) == 0 && log->change != ZMQNET_CHANGE_UNKNOWN;
@@ -41,6 +41,7 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
     zn_json_put(&report, "is_caught_up", json_boolean(is_caught_up(log)));
     zn_json_put(&report, "is_recovering", json_boolean(log->recovering));
     zn_json_put(&report, "executes", json_boolean(strcmp(log->standing, "executing") == 0));
+    put_number(&report, "voters_n", voters_n);
     put_number(&report, "term", log->term);
     put_number(&report, "version", log->version);
     put_number(&report, "data_version", log->data_version);
@@ -73,20 +74,20 @@ const struct zn_log_view *zn_view_find(const struct zn_cluster_view *view, const
     return NULL;
 }
 
-static void read_configuration(struct zn_log_view *log, const struct zn_document *document,
-                               json_t *members)
+/* Returns the machines of the document that vote in the reported configuration. */
+static uint64_t read_members(const struct zn_document *document, const json_t *report,
+                             uint64_t *members)
 {
-    log->members = log->voters = 0;
-    log->has_unlisted_voter = false;
-    for (void *at = json_object_iter(members); at; at = json_object_iter_next(members, at)) {
-        const char *role = json_string_value(json_object_iter_value(at));
-        int index = zn_document_find(document, json_object_iter_key(at));
-        uint64_t bit = role && index >= 0 ? zn_machine_bit((size_t)index) : 0;
-        bool votes = role && (strcmp(role, "member") == 0 || strcmp(role, "witness") == 0);
-        log->members |= bit;
-        log->voters |= votes ? bit : 0;
-        log->has_unlisted_voter |= votes && index < 0;
+    const json_t *roles = json_object_get(report, "members");
+    uint64_t voters = *members = 0;
+    for (size_t i = 0; i < document->machines_n; i++) {
+        const char *role = json_string_value(json_object_get(roles, document->machines[i].name));
+        if (role)
+            *members |= zn_machine_bit(i);
+        if (role && (strcmp(role, "member") == 0 || strcmp(role, "witness") == 0))
+            voters |= zn_machine_bit(i);
     }
+    return voters;
 }
 
 static void add_report(struct zn_log_view *log, const struct zn_document *document, size_t machine,
@@ -109,6 +110,10 @@ static void add_report(struct zn_log_view *log, const struct zn_document *docume
     if (!zn_json_get_number(report, "term", UINT64_MAX, &term) || term == 0 ||
         (json_object_size(json_object_get(report, "members")) == 0 && log->term != 0))
         return;
+    uint64_t members, voters_n = 0;
+    const uint64_t voters = read_members(document, report, &members);
+    (void)zn_json_get_number(report, "voters_n", UINT32_MAX, &voters_n); /* 0.5.0 sends none */
+    log->has_unlisted_voter |= voters_n > (uint64_t)__builtin_popcountll(voters);
     bool knows_better = leads ? log->leader < 0 || term > log->term
                               : log->leader < 0 && (term > log->term || log->members == 0);
     if (!knows_better)
@@ -116,7 +121,8 @@ static void add_report(struct zn_log_view *log, const struct zn_document *docume
     log->term = term;
     log->leader = leads ? (int)machine : -1;
     log->is_committed = zn_json_is_set(report, "is_committed");
-    read_configuration(log, document, json_object_get(report, "members"));
+    log->members = members;
+    log->voters = voters;
     if (!zn_json_get_name(report, "program", log->program))
         log->program[0] = '\0';
     (void)zn_json_get_number(report, "version", UINT32_MAX, &log->version);

@@ -21,7 +21,7 @@ struct zn_log_view {
     int leader;    /* -1 if no machine that has answered leads */
     uint64_t term; /* 0 if the log has been bootstrapped at no machine that has answered */
     uint64_t members, voters; /* of the Raft configuration, in any role and with a vote */
-    bool has_unlisted_voter;  /* the configuration has a voter that the document lacks */
+    bool has_unlisted_voter;  /* a configuration has a voter that the document lacks */
     bool is_committed;        /* the leader's configuration is committed */
     char program[ZN_NAME_MAX + 1];
     uint64_t version, data_version; /* in effect; `data_version` is 0 without the service core */
@@ -36,9 +36,10 @@ struct zn_cluster_view {
 };
 
 /* Returns a machine's report about one of its logs, or NULL if memory is short. `version` is the
- * highest program version that the machine supports. */
+ * highest program version that the machine supports. `voters_n` counts all voters of the log's
+ * configuration, whereas the status lists only the members that are in the document. */
 json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_status *log,
-                             uint32_t version);
+                             uint32_t version, unsigned voters_n);
 
 /* Drops the lists of members from an array of reports. A join does not need them, and they could
  * make its request too long. */

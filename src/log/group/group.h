@@ -270,6 +270,8 @@ uint64_t zn_group_copy_bytes(const struct zn_group *group);
 struct zn_identity zn_group_identity(const struct zn_group *group);
 /* Returns whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
+/* Returns the number of voters in the group's configuration, whether they are listed or not. */
+unsigned zn_group_count_voters(const struct zn_group *group);
 /* Adds the members' roles and progress, and a pending change, to the status. */
 void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status *status,
                                const struct zmqnet_peer_status *peers, size_t peers_n);

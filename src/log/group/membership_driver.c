@@ -293,6 +293,11 @@ bool zn_membership_driver_is_at_rest(const struct zn_group *group)
     return zn_membership_is_at_rest(&facts);
 }
 
+unsigned zn_group_count_voters(const struct zn_group *group)
+{
+    return (unsigned)zn_roster_voters_n(&group->roster);
+}
+
 void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status *log,
                                const struct zmqnet_peer_status *peers, size_t peers_n)
 {

@@ -339,7 +339,7 @@ static json_t *largest_reports(void)
                                                .release_version = UINT32_MAX,
                                                .members = members,
                                                .members_n = ZN_MACHINES_MAX};
-        zn_json_append(&reports, zn_view_write_report("m", &log, UINT32_MAX));
+        zn_json_append(&reports, zn_view_write_report("m", &log, UINT32_MAX, 7));
     }
     return reports;
 }

@@ -91,7 +91,8 @@ static void add(size_t machine, json_t *reports)
 
 static void add_status(size_t machine, const struct zmqnet_raft_status *log)
 {
-    add(machine, json_pack("[o]", zn_view_write_report(document.machines[machine].name, log, 9)));
+    add(machine,
+        json_pack("[o]", zn_view_write_report(document.machines[machine].name, log, 9, 0)));
 }
 
 /* Returns the view of a log for which only m0 has reported. */
@@ -290,9 +291,12 @@ TEST(one_of_three_voters_may_lack_writes)
 
 TEST(voters_that_were_removed_while_the_log_did_not_run_count)
 {
-    const struct zmqnet_raft_status log = healthy(); /* m0, m1 and m2 vote */
+    struct zmqnet_raft_status log = healthy(); /* m0, m1 and m2 vote */
+    log.members_n = 1;                         /* a status lists only the machines that remain */
     begin("d");
-    add_status(0, &log);
+    add(0, json_pack("[o]", zn_view_write_report("m0", &log, 9, 1)));
+    assert_true(zn_view_has_all_writes(&document, &view.logs[0], 0));
+    add(0, json_pack("[o]", zn_view_write_report("m0", &log, 9, 3)));
     assert_false(zn_view_has_all_writes(&document, &view.logs[0], 0));
 }
 
