@@ -260,11 +260,13 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OUTVOTE, "outvote", OPERATOR, 0)                                                             \
     X(RETIRE, "retire", OPERATOR, 0)                                                               \
     /* With amount=1, the operator first tries the data directory of another member. */            \
+    /* In a managed cluster, amount=1 lets the target keep the settings of its first start. */     \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     /* The target also loses a file (amount=2), the newest WAL segment (amount=3), or the */       \
     /* subdirectory of the omitted log (amount=4). For a managed cluster, see enum sim_closure. */ \
     X(OMIT_LOG, "omit-log", OPERATOR, 4)                                                           \
-    X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
+    /* In a managed cluster, `amount` is an enum sim_revert. */                                    \
+    X(STALE_DISK, "stale-disk", OPERATOR, 4)                                                       \
     /* All machines get old images back, of which the target's is the latest. With */              \
     /* amount=1, the target stops cleanly before its image is taken. */                            \
     X(REVERT_ALL, "revert-all", OPERATOR, 1)                                                       \
@@ -285,9 +287,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* The target gets a new address. With amount=1, all machines do. With amount=2, all */        \
     /* machines exchange their addresses. */                                                       \
     X(READDRESS, "readdress", OPERATOR, 2)                                                         \
-    /* The target's logs are damaged. With amount=1, the target is the only machine. */            \
-    X(DAMAGE, "damage", OPERATOR, 1)                                                               \
-    X(RECOVER, "recover", OPERATOR, 4) /* `amount` is an enum sim_recovery */
+    X(DAMAGE, "damage", OPERATOR, 3)   /* `amount` is an enum sim_damage */                        \
+    X(RECOVER, "recover", OPERATOR, 6) /* `amount` is an enum sim_recovery */
 
 enum sim_action {
 #define X(name, text, actor, amount_max) SIM_DO_##name,

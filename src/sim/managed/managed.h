@@ -8,6 +8,8 @@
  *   swarm.c       draws the plan of a seed
  *   run.c         one run: creates the cluster, follows the steps, and checks liveness
  *   closed_logs.c the recipes in which a log is not opened
+ *   reverts.c     the recipes that put old images of disks back
+ *   damage.c      the recipes that corrupt and destroy files
  *   recoveries.c  the recipes that recover
  *   changes.c     the recipes that remove machines, and that change keys and addresses
  *   joins.c       the recipes that add machines

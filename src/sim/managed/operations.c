@@ -7,6 +7,7 @@
 #include "sim/managed/program.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
+#include "zmqnet_health.h"
 
 #define TIMEOUT_MS 10000
 
@@ -49,6 +50,21 @@ static int call(zmqnet_node *client)
     return rc;
 }
 
+static int read_health(zmqnet_node *client, struct sim_operation *op)
+{
+    zmqnet_health *health = nullptr;
+    int rc = zmqnet_health_get(client, nullptr, 0, &health);
+    for (size_t i = 0; rc == 0 && i < health->problems_n; i++) {
+        const struct zmqnet_problem *problem = zmqnet_health_problem(health, i);
+        bool is_loss = problem->code == ZMQNET_PROBLEM_DATA_LOST ||
+                       problem->code == ZMQNET_PROBLEM_MAJORITY_LOST;
+        op->needs_recovery |= is_loss && problem->needs_person;
+        sim_note(SIM_STORY, sim_this_host()->name, "health: %s", problem->text);
+    }
+    zmqnet_health_free(&health);
+    return rc;
+}
+
 static int run_as_worker(struct sim_operation *op)
 {
     zmqnet_node *client = NULL;
@@ -61,6 +77,8 @@ static int run_as_worker(struct sim_operation *op)
     if (rc == 0 && op->kind == SIM_OPERATION_BACKUP)
         rc = zmqnet_raft_backup(client, sim_log_name(op->log), op->path, TIMEOUT_MS, &index,
                                 &op->diag);
+    else if (rc == 0 && op->kind == SIM_OPERATION_HEALTH)
+        rc = read_health(client, op);
     else if (rc == 0)
         rc = call(client);
     zmqnet_close(&client);
@@ -87,6 +105,7 @@ static int run(struct sim_operation *op)
     case SIM_OPERATION_RECOVER:
         return zmqnet_cluster_recover(dir, op->path, 3 * TIMEOUT_MS, &op->recovery, diag);
     case SIM_OPERATION_BACKUP:
+    case SIM_OPERATION_HEALTH:
     case SIM_OPERATION_CALL: break;
     }
     return run_as_worker(op);

@@ -19,6 +19,7 @@
     X(REVOKE, "revoke")                                                                            \
     X(RECOVER, "recover")                                                                          \
     X(BACKUP, "backup") /* through zmqnet_cluster_connect() */                                     \
+    X(HEALTH, "health") /* the same */                                                             \
     X(CALL, "call")     /* an append or a broadcast through zmqnet_cluster_connect() */
 
 enum sim_operation_kind {
@@ -35,6 +36,7 @@ struct sim_operation {
     bool is_stolen, sets_aside;
     char token[ZMQNET_TOKEN_MAX]; /* the result of INVITE, and the input of JOIN */
     struct zmqnet_recovery recovery;
+    bool needs_recovery; /* the result of HEALTH: data_lost or majority_lost needs a person */
 
     int rc; /* ZMQNET_EUNKNOWN if the machine has lost power */
     struct zmqnet_diag diag;

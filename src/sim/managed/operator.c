@@ -165,6 +165,13 @@ void sim_managed_settle(void)
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
 }
 
+void sim_managed_await_calm(void)
+{
+    sim_nemesis_suspend();
+    sim_managed_settle();
+    sim_sleep(3 * ZN_SECOND); /* the replicas record each other's progress within a second */
+}
+
 void sim_managed_await_fence(struct sim_host *host)
 {
     const struct sim_wait wait = sim_wait_for(host);
@@ -204,4 +211,12 @@ void sim_managed_unlist(struct sim_host *host)
     host->listing.listed = false;
     host->logs[0].leads_term = 0;
     sim_site_of(host)->may_be_fenced = true;
+}
+
+void sim_managed_write_off(struct sim_host *host)
+{
+    sim_managed_unlist(host);
+    sim_managed_wipe(host);
+    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_REMOVE, .name = host->name},
+                         nullptr);
 }

@@ -18,6 +18,8 @@ void sim_managed_await_calls(struct sim_host *host);
 /* Waits until the machines of the cluster are ready, all hosts have the same document, and calls
  * succeed everywhere. Clients with a revoked key do not count. */
 void sim_managed_settle(void);
+/* Suspends the nemesis, and waits until each machine has stored the appends acknowledged so far. */
+void sim_managed_await_calm(void);
 void sim_managed_await_fence(struct sim_host *host);
 
 /* Sometimes puts SIM_FOREIGN_FILE on the empty disk of a machine. */
@@ -26,5 +28,7 @@ void sim_managed_leave_foreign_file(const struct sim_host *host);
 void sim_managed_wipe(struct sim_host *host);
 /* Takes the host out of the operator's cluster. */
 void sim_managed_unlist(struct sim_host *host);
+/* Wipes a machine that the other voters can spare, and removes it from the cluster. */
+void sim_managed_write_off(struct sim_host *host);
 
 #endif

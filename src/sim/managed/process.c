@@ -117,6 +117,7 @@ static int open_service(struct sim_host *host, const struct zmqnet_options *opti
     const struct sim_site *site = sim_site_of(host);
     sim_set_variable("ZMQNET_LISTEN", LISTEN);
     sim_set_variable("ZMQNET_JOIN", *site->token ? site->token : NULL);
+    sim_set_variable("ZMQNET_CREATE", site->creates || *site->token ? NULL : "0");
     sim_set_variable("ZMQNET_SET_ASIDE", site->sets_aside ? "1" : NULL);
     sim_set_variable("ZMQNET_ADVERTISE", sim_world.plan->dns ? host->name : NULL);
     return sim_product_open(host, options, log_options(&host->logs[0]), diag);

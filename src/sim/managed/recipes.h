@@ -32,6 +32,28 @@ enum sim_recovery {
     SIM_RECOVERY_FROM_BACKUP,
     SIM_RECOVERY_OF_SIBLINGS,   /* two machines recover at once */
     SIM_RECOVERY_AFTER_ABSENCE, /* the survivor was down while the others rotated their keys */
+    /* A recovery from a backup follows another recovery, which may not have finished. */
+    SIM_RECOVERY_TWICE,
+    /* A machine joins between two recoveries, and those of the first epoch return only then. */
+    SIM_RECOVERY_AROUND_JOIN,
+};
+
+enum sim_damage {
+    SIM_DAMAGE_MINORITY, /* one machine loses a log, and must heal by itself */
+    SIM_DAMAGE_ALONE,    /* the only machine must heal, or must ask for a recovery */
+    SIM_DAMAGE_MAJORITY, /* half or more of the voters lose a log, and the cluster recovers */
+    /* The only machine recovers what is intact of its WAL. Random seeds do not draw this variant,
+     * because it meets a known defect. */
+    SIM_DAMAGE_WITHOUT_BACKUP,
+};
+
+/* What happens between the taking of an image and its return. */
+enum sim_revert {
+    SIM_REVERT_WRITES,
+    SIM_REVERT_ROTATION,
+    SIM_REVERT_JOIN,
+    SIM_REVERT_REMOVAL, /* of any machine, which is then replaced or joins again */
+    SIM_REVERT_RECOVERY,
 };
 
 /* When the second log is not open. */
@@ -76,9 +98,25 @@ void sim_managed_readdress_all(bool exchanges);
 /* ---- recoveries.c ---- */
 
 void sim_managed_recover(struct sim_host *host, enum sim_recovery how);
-/* Destroys files of the machine's logs. One of several machines must heal by itself. A machine that
- * is alone must refuse calls until it has recovered from a backup. */
-void sim_managed_damage(struct sim_host *host, bool is_alone);
+
+/* ---- damage.c ---- */
+
+/* Corrupts `n` files in turn, and at least one: of the program's logs, of the system log, or the
+ * machine's own. The machine must repair each of them. */
+void sim_managed_corrupt(struct sim_host *host, bool is_one_bit, unsigned n);
+/* Destroys files without which a log cannot start. */
+void sim_managed_damage(struct sim_host *host, enum sim_damage how);
+/* The machine boots with an empty disk, must serve nothing, and is removed. If `may_create`, the
+ * first machine keeps the settings with which it has created the cluster. */
+void sim_managed_lose_disk(struct sim_host *host, bool may_create);
+
+/* ---- reverts.c ---- */
+
+/* The machine gets an old image of its disk back. It must catch up if it still has the same key
+ * and epoch. Otherwise it must serve nothing until it is removed. */
+void sim_managed_revert(struct sim_host *host, enum sim_revert since);
+/* All machines get old images back, and the cluster recovers at `host`. */
+void sim_managed_revert_all(struct sim_host *host);
 
 /* ---- closed_logs.c ---- */
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: MIT */
+#include "sim/managed/recoveries.h"
+
+#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -15,14 +18,12 @@
 #include "sim/verdict.h"
 
 #define SIBLINGS_US (40 * ZN_SECOND) /* long enough for each sibling to probe the other */
-#define DAMAGED_US (5 * ZN_SECOND)   /* long enough for a new log to begin */
 
-struct recovery {
-    struct sim_host *survivor;
-    const char *backup; /* or NULL */
-    bool has_two_voters;
-    uint64_t floor; /* the list that the recovered log must contain, or 0 */
-};
+/* A set of machines has a bit for each host's number. */
+static bool is_in(uint32_t machines, const struct sim_host *host)
+{
+    return (machines >> host->number & 1) != 0;
+}
 
 /* ---- disasters ---- */
 
@@ -65,67 +66,200 @@ static void isolate(const struct sim_host *host, uint64_t until_us)
 
 /* ---- one recovery ---- */
 
-/* A report may be lost in a crash. The survivor then has a new epoch, and refuses to recover again
- * unless it is given a backup. */
-static struct zmqnet_recovery run_recovery(const struct recovery *recovery)
+/* Writes a directory like that of `zmqnet backup --all`. */
+static void back_up_all(struct sim_host *host, const char *directory)
 {
-    struct sim_host *host = recovery->survivor;
-    struct sim_operation op = {.kind = SIM_OPERATION_RECOVER, .path = recovery->backup};
+    sim_disk_replace(host->machine->disk, directory, true);
+    for (unsigned log = 0; log < sim_fleet_count_served_logs(host); log++) {
+        const struct sim_path subdirectory = sim_path_of_subdirectory(log);
+        char path[2 * sizeof subdirectory.text];
+        snprintf(path, sizeof path, "%s%s.backup", directory, strrchr(subdirectory.text, '/'));
+        sim_operation_finish(
+            &(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = path, .log = log}, host);
+    }
+}
+
+struct sim_backup sim_managed_back_up(struct sim_host *host, bool is_of_all_logs)
+{
+    static unsigned backups_n;
+    struct sim_backup backup = {.floor = sim_ledger_floor(sim_fleet.log_id)};
+    snprintf(backup.path, sizeof backup.path, "/data/backup%u", ++backups_n);
+    if (is_of_all_logs)
+        back_up_all(host, backup.path);
+    else
+        sim_operation_finish(
+            &(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = backup.path}, host);
+    sim_managed_await_calls(host);
+    backup.later = sim_site_of(host)->append.link;
+    sim_managed_take_break();
+    return backup;
+}
+
+/* A recovery, and what the operator knew when it began. */
+struct recovery {
+    struct sim_recovery_terms terms;
+    uint64_t old_log_id;
+    unsigned machines_n;
+    bool has_two_voters;
+};
+
+static struct recovery prepare(struct sim_recovery_terms terms)
+{
+    return (struct recovery){terms, sim_fleet.log_id, sim_fleet_count_machines(),
+                             sim_fleet_count_voters() == 2};
+}
+
+/* Takes all other machines out of the operator's cluster, and returns them. */
+static uint32_t drop_others(const struct sim_host *survivor)
+{
+    uint32_t dropped = 0;
+    SIM_EACH_REPLICA (host) {
+        if (!host->listing.listed || host == survivor)
+            continue;
+        dropped |= 1u << host->number;
+        sim_managed_unlist(host);
+    }
+    return dropped;
+}
+
+static void check_report(const struct recovery *recovery, const struct zmqnet_recovery *report,
+                         bool is_repeat)
+{
+    const struct sim_host *host = recovery->terms.survivor;
+    unsigned dropped_n = is_repeat ? 0 : recovery->machines_n - 1;
+    if (report->dropped_n != dropped_n)
+        SIM_FAIL(CLUSTER, host, "its recovery has dropped %u machines, but reports %u", dropped_n,
+                 report->dropped_n);
+    if (recovery->terms.backup && !report->may_have_lost_writes)
+        SIM_FAIL(CLUSTER, host, "recovers from a backup, and reports that nothing is lost");
+}
+
+/* Returns whether the report says that nothing is lost. A report may be lost in a crash. The
+ * survivor then has a new epoch, and refuses to recover again unless it is given a backup. */
+static bool begin_epoch(const struct recovery *recovery)
+{
+    struct sim_host *host = recovery->terms.survivor;
+    const struct sim_backup *backup = recovery->terms.backup;
+    struct sim_operation op = {.kind = SIM_OPERATION_RECOVER, .path = backup ? backup->path : NULL};
     uint64_t epoch = sim_documents_at(host).epoch, since_us = sim_now_us();
+    bool was_unsure = false;
     sim_managed_aim_fault(host);
     while (sim_operation_try(&op, host) != 0) {
         if (op.rc == ZMQNET_ESTATE && sim_documents_at(host).epoch != epoch)
-            return (struct zmqnet_recovery){.may_have_lost_writes = true};
+            return false;
+        was_unsure |= op.rc != ZMQNET_ESTATE && op.rc != ZMQNET_ECONFIG;
         sim_operation_back_off(&op, since_us);
     }
+    /* The report of a repeat is about the epoch that an earlier attempt has begun. */
+    bool is_repeat = was_unsure && op.recovery.dropped_n == 0;
+    check_report(recovery, &op.recovery, is_repeat);
     sim_managed_aim_fault(host);
-    return op.recovery;
+    return !is_repeat && !op.recovery.may_have_lost_writes;
+}
+
+static void check_contains(const struct sim_host *host, uint64_t floor)
+{
+    uint64_t lost_n = sim_ledger_count_lost(floor, sim_site_of(host)->append.link);
+    if (lost_n > 0)
+        SIM_FAIL(LINEARIZABLE, host, "its recovery has lost %" PRIu64 " acknowledged appends",
+                 lost_n);
 }
 
 static void *recover(void *arg)
 {
     const struct recovery *recovery = arg;
-    struct sim_host *host = recovery->survivor;
+    const struct sim_recovery_terms *terms = &recovery->terms;
+    struct sim_host *host = terms->survivor;
     const struct sim_site *site = sim_site_of(host);
-    uint64_t old_log_id = sim_fleet.log_id;
-    uint64_t floor_before = sim_ledger_floor(old_log_id);
-    const struct zmqnet_recovery report = run_recovery(recovery);
+    uint64_t floor_before = sim_ledger_floor(recovery->old_log_id);
+    bool reports_no_loss = begin_epoch(recovery);
     sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_WAIT}, host);
     sim_managed_await_calls(host);
     if (!sim_fleet_has_log())
         return NULL;
-    if (site->append.log_id == old_log_id)
+    if (site->append.log_id == recovery->old_log_id)
         SIM_FAIL(CLUSTER, host, "has recovered, but still appends to the previous log");
 
-    uint64_t floor = recovery->floor;
-    if (recovery->has_two_voters && !recovery->backup)
-        floor = sim_ledger_floor(old_log_id);
-    else if (!report.may_have_lost_writes)
-        floor = floor_before;
-    uint64_t lost_n = sim_ledger_count_lost(floor, site->append.link);
-    if (lost_n > 0)
-        SIM_FAIL(LINEARIZABLE, host, "its recovery has lost %" PRIu64 " acknowledged appends",
-                 lost_n);
+    check_contains(host, terms->floor);
+    if (terms->backup) {
+        check_contains(host, terms->backup->floor);
+        if (sim_ledger_count_lost(terms->backup->later, site->append.link) == 0)
+            SIM_FAIL(CLUSTER, host, "has recovered from a backup, but still has later appends");
+    } else if (recovery->has_two_voters && !terms->is_reverted) {
+        check_contains(host, sim_ledger_floor(recovery->old_log_id));
+    } else if (reports_no_loss && !terms->is_reverted) {
+        check_contains(host, floor_before);
+    }
     return NULL;
 }
 
-/* ---- the recipe ---- */
+/* ---- afterwards ---- */
 
-static void take_backup(struct recovery *recovery)
+static void follow_survivor(const struct sim_host *survivor, uint32_t dropped)
 {
-    static char path[32];
-    static unsigned backups_n;
-    snprintf(path, sizeof path, "/data/backup%u", ++backups_n);
-    recovery->floor = sim_ledger_floor(sim_fleet.log_id);
-    recovery->backup = path;
-    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = path},
-                         recovery->survivor);
-    sim_managed_take_break();
+    sim_fleet.log_id = sim_site_of(survivor)->append.log_id;
+    SIM_EACH_REPLICA (host)
+        if (is_in(dropped, host))
+            sim_credential_revoke(sim_site_of(host)->credential);
 }
 
-/* Neither sibling may be fenced. The clients may have followed either, so they get new files. */
-static void keep_one_sibling(struct sim_host *sibling)
+/* Returns the machines that were dropped. */
+static uint32_t continue_alone(struct sim_recovery_terms terms)
 {
+    struct recovery recovery = prepare(terms);
+    uint32_t dropped = drop_others(terms.survivor);
+    sim_managed_take_break();
+    recover(&recovery);
+    follow_survivor(terms.survivor, dropped);
+    return dropped;
+}
+
+static void check_refusal(struct sim_host *host, const char *why)
+{
+    uint64_t epoch = sim_documents_at(host).epoch;
+    if (sim_operation_try(&(struct sim_operation){.kind = SIM_OPERATION_RECOVER}, host) == 0 ||
+        sim_documents_at(host).epoch != epoch)
+        SIM_FAIL(CLUSTER, host, "recovers although %s", why);
+}
+
+static void bring_back(uint32_t dropped)
+{
+    SIM_EACH_REPLICA (host) {
+        if (!is_in(dropped, host))
+            continue;
+        if (!host->enabled && sim_one_in(3)) {
+            sim_managed_wipe(host);
+            continue;
+        }
+        sim_service_start(host);
+        sim_managed_await_fence(host);
+        if (sim_one_in(4))
+            check_refusal(host, "it is fenced");
+    }
+}
+
+void sim_managed_recover_on(struct sim_recovery_terms terms) { bring_back(continue_alone(terms)); }
+
+/* ---- two recoveries ---- */
+
+/* Neither sibling may be fenced. The clients may have followed either, so they get new files. */
+static uint32_t recover_siblings(struct sim_host *host)
+{
+    struct sim_host *sibling = sim_fleet_any_member(host);
+    struct recovery own = prepare((struct sim_recovery_terms){.survivor = host});
+    struct recovery of_sibling = prepare((struct sim_recovery_terms){.survivor = sibling});
+    isolate(host, SIM_NEVER);
+    isolate(sibling, SIM_NEVER);
+    uint32_t dropped = drop_others(host) & ~(1u << sibling->number);
+    sim_site_of(sibling)->may_be_fenced = false;
+    sim_managed_take_break();
+    uintptr_t thread = sim_thread_start(recover, &of_sibling);
+    recover(&own);
+    sim_thread_join(thread);
+    follow_survivor(host, dropped);
+
+    sim_managed_take_break();
+    isolate(host, 0);
     isolate(sibling, 0);
     sim_sleep(SIBLINGS_US);
     sim_managed_await_calls(sibling);
@@ -133,140 +267,117 @@ static void keep_one_sibling(struct sim_host *sibling)
     SIM_EACH_HOST (client)
         if (!client->is_replica && client->listing.listed)
             sim_managed_grant(client);
+    return dropped;
 }
 
-static void bring_back(struct sim_host *host)
+static uint32_t recover_twice(struct sim_host *host)
 {
-    if (!host->enabled && sim_one_in(3)) {
-        sim_managed_wipe(host);
-        return;
+    const struct sim_backup backup = sim_managed_back_up(host, sim_one_in(2));
+    const struct sim_recovery_terms second = {.survivor = host, .backup = &backup};
+    struct sim_recovery_terms first = second;
+    if (sim_fleet_count_voters() > 1 && sim_one_in(2))
+        first.backup = NULL;
+    if (!first.backup || sim_one_in(2))
+        lose_majority(host);
+    uint32_t dropped;
+    if (sim_one_in(2)) {
+        dropped = continue_alone(first);
+    } else {
+        const struct recovery unfinished = prepare(first);
+        dropped = drop_others(host);
+        (void)begin_epoch(&unfinished);
     }
-    sim_service_start(host);
-    sim_managed_await_fence(host);
+    (void)continue_alone(second);
+    follow_survivor(host, dropped);
+    return dropped;
+}
+
+static struct sim_host *find_newcomer(uint32_t dropped)
+{
+    struct sim_host *host = sim_world.hosts;
+    while (host->listing.listed || is_in(dropped, host))
+        host++;
+    assert(host->is_replica);
+    return host;
+}
+
+static uint32_t recover_around_join(struct sim_host *host)
+{
+    struct sim_backup backup;
+    struct sim_recovery_terms second = {.survivor = host};
+    if (sim_fleet_has_log() && sim_one_in(3)) {
+        backup = sim_managed_back_up(host, sim_one_in(2));
+        second.backup = &backup;
+    }
+    lose_majority(host);
+    uint32_t dropped = continue_alone((struct sim_recovery_terms){.survivor = host});
+    struct sim_host *newcomer = find_newcomer(dropped);
+    sim_managed_join(newcomer, ZMQNET_ROLE_MEMBER, SIM_JOIN_AT_OPEN);
+    sim_managed_settle();
+
+    if (!second.backup && sim_one_in(2))
+        second.survivor = newcomer;
+    if (!second.backup || sim_one_in(2))
+        lose_majority(second.survivor);
+    /* Only a machine that they know can fence the machines of the first epoch. */
+    SIM_EACH_REPLICA (old) {
+        if (second.survivor == newcomer && is_in(dropped, old)) {
+            sim_managed_wipe(old);
+            dropped &= ~(1u << old->number);
+        }
+    }
+    return dropped | continue_alone(second);
+}
+
+/* ---- the recipe ---- */
+
+static uint32_t recover_once(struct sim_host *host, enum sim_recovery how)
+{
+    struct sim_backup backup;
+    struct sim_recovery_terms terms = {.survivor = host};
+    if (how == SIM_RECOVERY_FROM_BACKUP) {
+        backup = sim_managed_back_up(host, sim_one_in(2));
+        terms.backup = &backup;
+    }
+    if (how == SIM_RECOVERY_AFTER_ABSENCE)
+        change_keys_without(host);
+    else if (how == SIM_RECOVERY_IN_PARTITION)
+        isolate(host, SIM_NEVER);
+    else if (how == SIM_RECOVERY_AFTER_DEATHS || sim_one_in(2))
+        lose_majority(host);
+    return continue_alone(terms);
 }
 
 void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
 {
-    if (how == SIM_RECOVERY_FROM_BACKUP && !sim_fleet_has_log())
+    bool needs_backup = how == SIM_RECOVERY_FROM_BACKUP || how == SIM_RECOVERY_TWICE;
+    if (needs_backup && !sim_fleet_has_log())
         how = SIM_RECOVERY_AFTER_DEATHS;
-    sim_managed_grow_to(how == SIM_RECOVERY_FROM_BACKUP ? 1 : 2);
+    sim_managed_grow_to(needs_backup && sim_fleet_has_log() ? 1 : 2);
     if (how == SIM_RECOVERY_AFTER_ABSENCE)
         sim_managed_grow_to(3);
     if (host->listing.role != ZMQNET_ROLE_MEMBER)
         host = sim_fleet_any_member(NULL);
-    struct recovery recovery = {.survivor = host, .has_two_voters = sim_fleet_count_voters() == 2};
-    struct recovery of_sibling = recovery;
-    of_sibling.survivor = how == SIM_RECOVERY_OF_SIBLINGS ? sim_fleet_any_member(host) : NULL;
+    if (sim_fleet_count_served_logs(host) == sim_world.plan->logs && sim_one_in(6)) {
+        sim_managed_await_calm();
+        check_refusal(host, "every log has a leader");
+        sim_nemesis_resume();
+    }
     struct sim_stolen_key key = {0};
     if (sim_fleet_count_machines() > 1)
         key = sim_steal_machine_key(sim_fleet_any(host));
 
-    if (how == SIM_RECOVERY_FROM_BACKUP)
-        take_backup(&recovery);
-    if (how == SIM_RECOVERY_AFTER_ABSENCE)
-        change_keys_without(host);
-    else if (how == SIM_RECOVERY_AFTER_DEATHS || (recovery.backup && sim_one_in(2)))
-        lose_majority(host);
-    else if (!recovery.backup)
-        isolate(host, SIM_NEVER);
-    if (of_sibling.survivor)
-        isolate(of_sibling.survivor, SIM_NEVER);
-    bool is_dropped[SIM_REPLICAS_MAX];
-    SIM_EACH_REPLICA (other) {
-        is_dropped[other->number] = other->listing.listed && other != host;
-        if (is_dropped[other->number])
-            sim_managed_unlist(other);
+    uint32_t dropped;
+    switch (how) {
+    case SIM_RECOVERY_OF_SIBLINGS: dropped = recover_siblings(host); break;
+    case SIM_RECOVERY_TWICE: dropped = recover_twice(host); break;
+    case SIM_RECOVERY_AROUND_JOIN: dropped = recover_around_join(host); break;
+    default: dropped = recover_once(host, how);
     }
-    sim_managed_take_break();
-
-    uintptr_t thread = 0;
-    if (of_sibling.survivor) {
-        is_dropped[of_sibling.survivor->number] = false;
-        sim_site_of(of_sibling.survivor)->may_be_fenced = false;
-        thread = sim_thread_start(recover, &of_sibling);
-    }
-    recover(&recovery);
-    if (of_sibling.survivor)
-        sim_thread_join(thread);
-    sim_fleet.log_id = sim_site_of(host)->append.log_id;
-    SIM_EACH_REPLICA (other)
-        if (is_dropped[other->number])
-            sim_credential_revoke(sim_site_of(other)->credential);
     if (key.owner && sim_one_in(3))
         sim_use_stolen_key(&key);
-
     sim_managed_take_break();
-    isolate(host, 0);
-    if (of_sibling.survivor)
-        keep_one_sibling(of_sibling.survivor);
-    SIM_EACH_REPLICA (other)
-        if (is_dropped[other->number])
-            bring_back(other);
-}
-
-/* ---- damage ---- */
-
-/* Destroys the directory of the logs, its manifest, the log's subdirectory, or the log's metadata.
- * The recipes of recipes/disks.c cover the other files, which a log quarantines by itself. */
-static void destroy_files(struct sim_host *host)
-{
-    struct sim_path path = sim_one_in(2) ? sim_path_of_data(0) : sim_path_of_subdirectory(0);
-    struct sim_inode *inode = sim_disk_find(host->machine->disk, path.text);
-    struct sim_inode *directory = inode->parent;
-    const char *name = strrchr(path.text, '/') + 1;
-    if (sim_one_in(2)) {
-        directory = inode;
-        name = sim_directory_find(inode, "MANIFEST") ? "MANIFEST" : "METADATA";
-        inode = sim_directory_find(directory, name);
-    }
-    sim_note(SIM_STORY, host->name, "loses %s", name);
-    sim_deploy_forget_state(&host->logs[0]);
-    if (!inode->is_directory && sim_one_in(2)) {
-        sim_file_truncate(inode, 1);
-        sim_file_sync(inode, 0, UINT64_MAX);
-    } else {
-        sim_directory_rename(directory, name, "");
-    }
-    sim_directory_sync(directory);
-}
-
-/* The members leave last, because the removal of any machine needs two of them. */
-static void shrink_to(const struct sim_host *host)
-{
-    SIM_EACH_REPLICA (other)
-        if (other->listing.listed && other->listing.role != ZMQNET_ROLE_MEMBER)
-            sim_managed_remove(other, SIM_REMOVAL_ALIVE);
-    while (sim_fleet_count_machines() > 1)
-        sim_managed_remove(sim_fleet_any(host), SIM_REMOVAL_ALIVE);
-}
-
-void sim_managed_damage(struct sim_host *host, bool is_alone)
-{
-    if (!sim_fleet_has_log())
-        return;
-    if (host->listing.role != ZMQNET_ROLE_MEMBER)
-        host = sim_fleet_any_member(NULL);
-    struct recovery recovery = {.survivor = host};
-    if (is_alone) {
-        shrink_to(host);
-        take_backup(&recovery);
-    } else {
-        sim_managed_grow_to(3);
-    }
-    sim_service_kill(host);
-    destroy_files(host);
-    sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
-    uint64_t damaged_us = sim_now_us();
-    sim_managed_aim_fault(host);
-    sim_service_start(host);
-    if (is_alone) {
-        sim_site_of(host)->is_probed = true;
-        sim_sleep(DAMAGED_US);
-        if (sim_site_of(host)->append.begun_us >= damaged_us)
-            SIM_FAIL(ONE_LOG, host, "has lost its log, but acknowledges an append");
-        recover(&recovery);
-        sim_fleet.log_id = sim_site_of(host)->append.log_id;
-    }
-    sim_managed_settle();
-    sim_excuse_end(SIM_REASON_LOST_FILES, host);
+    if (how == SIM_RECOVERY_IN_PARTITION)
+        isolate(host, 0);
+    bring_back(dropped);
 }

@@ -55,7 +55,14 @@ static void *recipe_main(void *unused)
         else
             sim_managed_rotate(host, step->amount == 1);
         break;
-    case SIM_DO_DAMAGE: sim_managed_damage(host, step->amount == 1); break;
+    case SIM_DO_DAMAGE: sim_managed_damage(host, step->amount); break;
+    case SIM_DO_FLIP_BIT:
+    case SIM_DO_LOSE_FILE:
+        sim_managed_corrupt(host, step->action == SIM_DO_FLIP_BIT, step->amount);
+        break;
+    case SIM_DO_LOSE_DISK: sim_managed_lose_disk(host, step->amount == 1); break;
+    case SIM_DO_STALE_DISK: sim_managed_revert(host, step->amount); break;
+    case SIM_DO_REVERT_ALL: sim_managed_revert_all(host); break;
     case SIM_DO_OMIT_LOG: sim_managed_close_log(host, step->amount); break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
@@ -77,12 +84,24 @@ static void *recipe_main(void *unused)
     return unused;
 }
 
+static bool has_recipe(const struct sim_step *step)
+{
+    bool is_variant = step->amount <= sim_actions[step->action].amount_max;
+    switch (step->action) {
+    case SIM_DO_FLIP_BIT:
+    case SIM_DO_LOSE_FILE:
+    case SIM_DO_LOSE_DISK:
+    case SIM_DO_REVERT_ALL: return true;
+    case SIM_DO_STALE_DISK: return is_variant;
+    case SIM_DO_OMIT_LOG: return is_variant && sim_world.plan->logs > 1;
+    default: return is_variant && sim_action_is_managed(step->action);
+    }
+}
+
 static uintptr_t begin_recipe(const struct sim_step *step)
 {
     char text[SIM_STEP_TEXT_MAX];
-    bool omits_log = step->action == SIM_DO_OMIT_LOG && sim_world.plan->logs > 1;
-    if (!(sim_action_is_managed(step->action) || omits_log) ||
-        step->amount > sim_actions[step->action].amount_max) {
+    if (!has_recipe(step)) {
         sim_verdict_skip(step);
         return 0;
     }

@@ -3,6 +3,7 @@
 #include "base/rand.h"
 #include "sim/kernel/event.h"
 #include "sim/managed/managed.h"
+#include "sim/managed/recipes.h"
 
 #define RECIPE_MS 4000 /* between the starts of two recipes */
 #define MACHINES 4     /* most steps aim at the first machines, because joins reuse those */
@@ -98,11 +99,18 @@ static struct sim_step draw_recipe(const struct sim_plan *plan, struct zn_rand *
                        SIM_DO_EXPEL, SIM_DO_ROTATE, SIM_DO_ROTATE, SIM_DO_REVOKE, SIM_DO_REVOKE,
                        SIM_DO_READDRESS, SIM_DO_READDRESS, SIM_DO_RECOVER, SIM_DO_RECOVER,
                        SIM_DO_RECOVER, SIM_DO_RECOVER, SIM_DO_DAMAGE, SIM_DO_DAMAGE);
+    if (one_in(r, 4))
+        step.action = PICK(r, SIM_DO_FLIP_BIT, SIM_DO_LOSE_FILE, SIM_DO_LOSE_FILE, SIM_DO_LOSE_DISK,
+                           SIM_DO_STALE_DISK, SIM_DO_STALE_DISK, SIM_DO_REVERT_ALL, SIM_DO_DAMAGE);
     if (plan->logs > 1 && one_in(r, 2))
         step.action = SIM_DO_OMIT_LOG;
     step.target = one_in(r, 4) ? SIM_TARGET_LEADER : below(r, MACHINES);
     step.for_ms = any_magnitude(r, 3000);
     step.amount = below(r, sim_actions[step.action].amount_max + 1);
+    if (step.action == SIM_DO_DAMAGE)
+        step.amount = below(r, SIM_DAMAGE_WITHOUT_BACKUP);
+    if (step.action == SIM_DO_FLIP_BIT || step.action == SIM_DO_LOSE_FILE)
+        step.amount = 1 + below(r, 3);
     if (sim_action_has_role(step.action) && one_in(r, 4))
         step.role = PICK(r, ZMQNET_ROLE_OBSERVER, ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE);
     return step;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/replace.md and corruption.md: files are lost, corrupt or stale. */
+#include "sim/recipes/disks.h"
+
 #include <inttypes.h>
 #include <string.h>
 
@@ -10,7 +12,6 @@
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
-#include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"
 #include "sim/recipes/recipes.h"
@@ -33,8 +34,7 @@ void sim_recipe_try_data_of_other_member(struct sim_host *host)
     sim_excuse_end(SIM_REASON_WRONG_START, host);
 }
 
-/* NULL: there is none. */
-static const struct sim_link *find_newest(const struct sim_links *files)
+const struct sim_link *sim_disks_find_newest(const struct sim_links *files)
 {
     const struct sim_link *newest = NULL;
     for (size_t i = 0; i < files->n; i++)
@@ -47,7 +47,7 @@ static const struct sim_link *find_newest(const struct sim_links *files)
 static const struct sim_link *choose_file(const struct sim_links *files)
 {
     if (sim_one_in(3))
-        return find_newest(files);
+        return sim_disks_find_newest(files);
     for (size_t i = 0; i < files->n; i++) {
         const char *name = files->at[i].name;
         if ((strstr(name, "snapshot") == name || strstr(name, "moved") == name) && sim_one_in(2))
@@ -56,10 +56,30 @@ static const struct sim_link *choose_file(const struct sim_links *files)
     return files->n > 0 ? &files->at[sim_random_below(files->n)] : NULL;
 }
 
-static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
+void sim_disks_corrupt_file(struct sim_host *host, const char *path, const struct sim_link *file,
+                            bool is_one_bit)
 {
-    /* A sharded log has a subdirectory of its own, too. */
-    unsigned log = sim_random_below(sim_world.plan->logs + sim_is_sharded());
+    struct sim_inode *directory = file->inode->parent;
+    if (is_one_bit) {
+        uint64_t offset = sim_file_flip_bit(file->inode);
+        sim_note(SIM_STORY, host->name, "%s/%s has a flipped bit at byte %" PRIu64, path,
+                 file->name, offset);
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is unreadable", path, file->name);
+        file->inode->is_unreadable = true;
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is truncated", path, file->name);
+        sim_file_truncate(file->inode, sim_random_below((size_t)file->inode->bytes));
+        sim_file_sync(file->inode, 0, UINT64_MAX);
+    } else {
+        sim_note(SIM_STORY, host->name, "%s/%s is gone", path, file->name);
+        sim_directory_rename(directory, file->name, "");
+        sim_directory_sync(directory);
+    }
+}
+
+void sim_disks_corrupt_log(struct sim_host *host, unsigned log, bool is_one_bit)
+{
     const struct sim_path path =
         sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
@@ -85,34 +105,29 @@ static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
     /* Nobody can send these. Each has two copies, of which a bit spoils one. */
     if (!is_one_bit && (strcmp(file->name, "MANIFEST") == 0 || strcmp(file->name, "METADATA") == 0))
         return;
-    if (is_one_bit) {
-        uint64_t offset = sim_file_flip_bit(file->inode);
-        sim_note(SIM_STORY, host->name, "%s/%s has a flipped bit at byte %" PRIu64, path.text,
-                 file->name, offset);
-    } else if (sim_one_in(2)) {
-        sim_note(SIM_STORY, host->name, "%s/%s is unreadable", path.text, file->name);
-        file->inode->is_unreadable = true;
-    } else if (sim_one_in(2)) {
-        sim_note(SIM_STORY, host->name, "%s/%s is truncated", path.text, file->name);
-        sim_file_truncate(file->inode, sim_random_below((size_t)file->inode->bytes));
-        sim_file_sync(file->inode, 0, UINT64_MAX);
-    } else {
-        sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, file->name);
-        sim_directory_rename(directory, file->name, "");
-        sim_directory_sync(directory);
-    }
+    sim_disks_corrupt_file(host, path.text, file, is_one_bit);
+}
+
+static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
+{
+    /* A sharded log has a subdirectory of its own, too. */
+    unsigned log = sim_random_below(sim_world.plan->logs + sim_is_sharded());
+    sim_disks_corrupt_log(host, log, is_one_bit);
 }
 
 /* docs/guides/corruption.md: no run lasts until the next day's pass. */
+void sim_disks_request_scrub(struct sim_host *host, unsigned log)
+{
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
+    struct sim_inode *lock = directory ? sim_directory_find(directory, "lock") : NULL;
+    if (lock)
+        lock->touches_n++;
+}
+
 static void request_scrub(struct sim_host *host)
 {
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        struct sim_inode *directory =
-            sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
-        struct sim_inode *lock = directory ? sim_directory_find(directory, "lock") : NULL;
-        if (lock)
-            lock->touches_n++;
-    }
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        sim_disks_request_scrub(host, log);
 }
 
 /* A restart would hide a repair that never ends. A replica that has left the log is exempt, because
@@ -163,7 +178,7 @@ static void lose_newest_segment(struct sim_host *host)
 {
     const struct sim_path path = sim_path_of_data(sim_world.plan->logs - 1);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
-    const struct sim_link *newest = find_newest(&directory->links);
+    const struct sim_link *newest = sim_disks_find_newest(&directory->links);
     if (newest->inode->appended_us == 0)
         return;
     sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, newest->name);
@@ -224,14 +239,9 @@ void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
     sim_nemesis_resume();
 }
 
-struct image {
-    struct sim_disk *disk;
-    struct sim_state states[SIM_LOGS_MAX];
-};
-
-static struct image take_image(const struct sim_host *host)
+struct sim_image sim_disks_take_image(const struct sim_host *host)
 {
-    struct image image = {.disk = sim_disk_new()};
+    struct sim_image image = {.disk = sim_disk_new()};
     sim_note(SIM_STORY, host->name, "has an image taken of its disk");
     sim_directory_copy(image.disk, sim_disk_find(host->machine->disk, "/data"),
                        sim_disk_find(image.disk, "/data"));
@@ -240,7 +250,7 @@ static struct image take_image(const struct sim_host *host)
     return image;
 }
 
-static void put_back(struct sim_host *host, const struct image *image)
+void sim_disks_put_back(struct sim_host *host, const struct sim_image *image)
 {
     struct sim_disk *disk = host->machine->disk;
     sim_deploy_empty_disk(host);
@@ -258,13 +268,13 @@ void sim_recipe_put_back_image(struct sim_host *host)
 {
     if (sim_one_in(2))
         sim_service_stop(host);
-    const struct image image = take_image(host);
+    const struct sim_image image = sim_disks_take_image(host);
     sim_service_start(host);
     sim_sleep(sim_world.recipe.for_ms * ZN_MS);
 
     sim_wait_for_calm();
     sim_service_kill(host);
-    put_back(host, &image);
+    sim_disks_put_back(host, &image);
     sim_service_start(host);
     sim_command_wait();
     sim_nemesis_resume();
@@ -310,7 +320,7 @@ static void return_with_later_image(struct sim_host *host)
 /* docs/guarantees.md: the writes after the earlier images are lost, but the log continues. */
 void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
 {
-    struct image images[SIM_REPLICAS_MAX];
+    struct sim_image images[SIM_REPLICAS_MAX];
     sim_availability_set_load(SIM_LOAD_NO_APPENDS);
     sim_wait_for_calm();
     sim_sleep(SIM_MISTAKE_US); /* until open appends have ended */
@@ -319,7 +329,7 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
     sim_world.images_n++;
     SIM_EACH_REPLICA (host)
         if (host->listing.listed && host != latest)
-            images[host->number] = take_image(host);
+            images[host->number] = sim_disks_take_image(host);
 
     apply_more(latest);
     SIM_EACH_REPLICA (host)
@@ -329,7 +339,7 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
         sim_service_stop(latest);
     else if (sim_world.plan->state_on_disk && !sim_one_in(4))
         latest->logs[0].durable = latest->logs[0].state; /* the program has synced by itself */
-    images[latest->number] = take_image(latest);
+    images[latest->number] = sim_disks_take_image(latest);
     SIM_EACH_HOST (host)
         sim_service_kill(host);
     /* The checks identify an entry by its index and its term, so no term may be used again. */
@@ -337,7 +347,7 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
     if (may_revert) {
         SIM_EACH_REPLICA (host)
             if (host->listing.listed)
-                put_back(host, &images[host->number]);
+                sim_disks_put_back(host, &images[host->number]);
         sim_excuse(SIM_REASON_LATER_IMAGE, latest, SIM_UNTIL_ENDED);
         sim_history_revert(0, length);
         sim_world.reverts_n++;

@@ -400,7 +400,8 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     if (!sim_is_excused(SIM_CLAUSE_FILES, host, sim_now_us()) || end != last.offset)
         SIM_FAIL(DURABILITY, host, "a start drops written records of %s",
                  zn_datafile_segment(last.segment).name);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+    unsigned logs_n = sim_is_managed() ? SIM_SYSTEM_LOG + 1 : sim_world.plan->logs;
+    for (unsigned log = 0; log < logs_n; log++)
         if (find(sim_path_of_data(log)) == directory)
             all_logs[host->number][log].directory = NULL;
 }
