@@ -4,6 +4,7 @@
 #include "base/units.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"
+#include "sim/managed/documents.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
 #include "sim/managed/recipes.h"
@@ -20,6 +21,45 @@ static struct sim_host *kill_absentee(const struct sim_host *except)
     struct sim_host *absentee = sim_fleet_any_member(except);
     sim_service_kill(absentee);
     return absentee;
+}
+
+/* ---- mistakes ---- */
+
+/* All attempts run at one machine, so that none still waits in a queue afterwards. */
+static void expect_error(struct sim_operation op, struct sim_host *host, int code)
+{
+    static unsigned files_n;
+    char path[32];
+    uint64_t since_us = sim_now_us();
+    for (op.path = path;; sim_operation_back_off(&op, since_us)) {
+        snprintf(path, sizeof path, "/data/mistake%u.json", ++files_n);
+        if (sim_operation_try(&op, host) == code)
+            return;
+        if (op.rc == 0)
+            SIM_FAIL(CLUSTER, host, "accepts a change for %s that it must refuse with %s", op.name,
+                     zmqnet_error_name(code));
+    }
+}
+
+void sim_managed_make_mistake(void)
+{
+    struct sim_host *host = sim_fleet_any_member(nullptr);
+    const struct {
+        enum sim_operation_kind kind;
+        const char *name;
+        int code;
+        bool applies;
+    } mistakes[] = {
+        {SIM_OPERATION_GRANT, host->name, ZMQNET_ECONFIG, true},
+        {SIM_OPERATION_REVOKE, sim_managed_outsider(host)->name, ZMQNET_ENOPEER, true},
+        {SIM_OPERATION_REMOVE, "nobody", ZMQNET_ENOPEER, true},
+        {SIM_OPERATION_REMOVE, host->name, ZMQNET_ESTATE, sim_count_role(ZMQNET_ROLE_MEMBER) == 1},
+        {SIM_OPERATION_INVITE, "witness", ZMQNET_ECONFIG, sim_count_role(ZMQNET_ROLE_WITNESS) > 0},
+    };
+    size_t i = sim_random_below(SIM_COUNT(mistakes));
+    if (mistakes[i].applies)
+        expect_error((struct sim_operation){.kind = mistakes[i].kind, .name = mistakes[i].name},
+                     host, mistakes[i].code);
 }
 
 /* ---- removals ---- */
@@ -39,6 +79,31 @@ static void try_to_remove_majority(struct sim_host *host)
                  zmqnet_error_name(op.rc), op.diag.text);
     sim_service_start(absentee);
     sim_nemesis_resume();
+}
+
+static void *try_to_rotate(void *host)
+{
+    (void)sim_operation_try(&(struct sim_operation){.kind = SIM_OPERATION_ROTATE}, host);
+    return nullptr;
+}
+
+/* The removal may then find two keys, and must retire both. */
+static uintptr_t begin_rotation(struct sim_host *host)
+{
+    const struct sim_document document = sim_documents_at(host);
+    uintptr_t thread = sim_thread_start(try_to_rotate, host);
+    uint64_t until_us = sim_now_us() + ZN_SECOND;
+    while (sim_documents_at(host).version == document.version && sim_now_us() < until_us)
+        sim_sleep(ZN_MS);
+    return thread;
+}
+
+/* The machine has already been removed, but the open invitations may be the thief's. */
+static void report_theft_late(const struct sim_host *host)
+{
+    struct sim_operation op = {.kind = SIM_OPERATION_REMOVE, .name = host->name, .is_stolen = true};
+    sim_managed_leave_token();
+    sim_operation_finish(&op, nullptr);
 }
 
 static void remove_machine(struct sim_host *host, enum sim_removal how)
@@ -67,7 +132,11 @@ void sim_managed_remove(struct sim_host *host, enum sim_removal how)
         sim_service_kill(host);
     sim_managed_take_break();
 
+    uintptr_t rotation = host->enabled && sim_one_in(3) ? begin_rotation(host) : 0;
     remove_machine(host, how);
+    sim_thread_join(rotation);
+    if (how != SIM_REMOVAL_STOLEN && sim_one_in(4))
+        report_theft_late(host);
     if (how != SIM_REMOVAL_STOLEN) /* only then has every machine stored the removal */
         sim_managed_settle();
     sim_credential_revoke(sim_site_of(host)->credential);
@@ -133,7 +202,8 @@ static void copy_grant(const struct sim_host *from, const char *path, const stru
     sim_free(data);
 }
 
-/* Each attempt uses a new name, because a crash may have lost the key of the previous attempt. */
+/* Each attempt uses a new name, because a crash may have lost the key of the previous attempt. The
+ * first attempt may use the name that has just been revoked. */
 void sim_managed_grant(struct sim_host *client)
 {
     static unsigned grants_n;
@@ -141,11 +211,13 @@ void sim_managed_grant(struct sim_host *client)
     struct sim_operation op = {.kind = SIM_OPERATION_GRANT, .name = name, .path = path};
     struct sim_host *host = sim_fleet_any(NULL);
     uint64_t since_us = sim_now_us();
+    bool keeps_name = sim_site_of(client)->credential->revoked_us != 0 && sim_one_in(2);
     sim_managed_wipe(client);
     sim_managed_aim_fault(host);
-    for (;;) {
-        snprintf(name, sizeof grant_names[0], "%s-%u", client->name, ++grants_n);
-        snprintf(path, sizeof path, "/data/%s.json", name);
+    for (;; keeps_name = false) {
+        snprintf(path, sizeof path, "/data/grant%u.json", ++grants_n);
+        if (!keeps_name)
+            snprintf(name, sizeof grant_names[0], "%s-%u", client->name, grants_n);
         if (sim_operation_try(&op, host) == 0)
             break;
         sim_operation_back_off(&op, since_us);

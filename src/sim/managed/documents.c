@@ -8,6 +8,7 @@
 #include "mesh/peers/managed.h"
 #include "sim/kernel/fs.h"
 #include "sim/kernel/memory.h"
+#include "sim/managed/admission.h"
 #include "sim/verdict.h"
 
 #define ODD UINT64_C(0x9e3779b97f4a7c15)
@@ -60,8 +61,9 @@ static struct sim_document summarize(const struct sim_host *host, const struct s
     const json_t *managed = json_object_get(root, ZN_MANAGED_MEMBER);
     const json_t *replicas = json_object_get(root, "replicas");
     struct sim_document document = {0};
-    if (json_array_size(json_object_get(managed, "epochs")) > 0) {
-        document.epoch = hash_json(0, json_object_get(managed, "epochs"));
+    const json_t *epochs = json_object_get(managed, "epochs");
+    if (json_array_size(epochs) > 0) {
+        (void)zn_json_read_id(json_array_get(epochs, json_array_size(epochs) - 1), &document.epoch);
         document.version = (uint64_t)json_integer_value(json_object_get(managed, "version"));
     }
     for (size_t i = 0; i < json_array_size(replicas); i++) {
@@ -93,6 +95,23 @@ struct sim_document sim_documents_at(const struct sim_host *host)
         cache[host->number].document = file ? summarize(host, file) : (struct sim_document){0};
     cache[host->number].file = file;
     return cache[host->number].document;
+}
+
+const struct sim_roster *sim_documents_roster(const struct sim_host *host)
+{
+    const struct sim_document document = sim_documents_at(host);
+    return sim_admission_roster(document.epoch, document.version);
+}
+
+const struct sim_key *sim_documents_key(const struct sim_host *host, const char *path)
+{
+    uint8_t secret[ZN_KEY_BYTES];
+    json_t *root = read_json(host, sim_disk_find(host->machine->disk, path));
+    const json_t *managed = json_object_get(root, ZN_MANAGED_MEMBER);
+    if (!zn_json_read_key(json_object_get(managed, "secret_key"), secret))
+        SIM_FAIL(INTEGRITY, host, "%s has no key", path);
+    json_decref(root);
+    return sim_keyring_learn(secret);
 }
 
 bool sim_documents_has_durable_fence(const struct sim_host *host)
@@ -163,6 +182,9 @@ void sim_documents_check_rename(int dir, const char *from, const char *to)
         SIM_FAIL(CLUSTER, host, "returns from version %" PRIu64 " to version %" PRIu64,
                  before.version, after.version);
     check_content(host, &after);
+    json_t *root = read_json(host, file);
+    sim_roster_check_peers(sim_admission_roster(after.epoch, after.version), host, root);
+    json_decref(root);
 
     if (!trap.victim || !(after.machines >> trap.victim->number & 1) ||
         (trap.observer && trap.observer != host))

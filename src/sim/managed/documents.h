@@ -7,6 +7,7 @@
  *     uses the file.
  *   - Each epoch and version of a cluster has one content.
  *   - A machine never returns to an earlier version of its epoch.
+ *   - The peers file in it gives each key the rights that the model of admission.h expects.
  */
 #ifndef ZN_SIM_MANAGED_DOCUMENTS_H
 #define ZN_SIM_MANAGED_DOCUMENTS_H
@@ -14,11 +15,11 @@
 #include <jansson.h>
 
 #include "sim/kernel/disk.h"
-#include "sim/managed/fleet.h"
+#include "sim/managed/roster.h"
 
 /* The parts of a document that the operator needs. All zero means that there is no document. */
 struct sim_document {
-    uint64_t epoch; /* a hash of the list of epochs */
+    uint64_t epoch; /* the id of the last epoch */
     uint64_t version;
     uint64_t content;  /* a hash of the whole document; 0 at a client */
     uint32_t machines; /* a bit for each host that the document lists */
@@ -28,6 +29,10 @@ struct sim_document {
 
 /* Returns the document that is in the host's file now. */
 struct sim_document sim_documents_at(const struct sim_host *host);
+/* Returns the model's roster of that document, or NULL if there is no document. */
+const struct sim_roster *sim_documents_roster(const struct sim_host *host);
+/* Returns the key in the file of a machine or in a grant, which must exist. */
+const struct sim_key *sim_documents_key(const struct sim_host *host, const char *path);
 /* Returns the whole file, which must exist. Free it with json_decref(). */
 json_t *sim_documents_read(const struct sim_host *host);
 /* Returns whether the machine's file says that it is fenced, and would survive a power loss. */

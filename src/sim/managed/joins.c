@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include <assert.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/units.h"
+#include "cluster/core/token.h"
+#include "sim/managed/admission.h"
 #include "sim/managed/documents.h"
 #include "sim/managed/ledger.h"
 #include "sim/managed/operations.h"
@@ -12,8 +15,6 @@
 #include "sim/nemesis.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
-
-#define LATE_US (7200 * ZN_SECOND)
 
 struct invitation {
     char token[ZMQNET_TOKEN_MAX];
@@ -35,21 +36,58 @@ static struct invitation invite(enum zmqnet_role role)
     return invitation;
 }
 
-/* Otherwise the leader of the moment may take the invitation for expired. */
-static bool have_clocks_agreed_since(uint64_t since_us)
+static enum sim_expiry expiry_of(const struct invitation *invitation, uint64_t since_us)
 {
-    SIM_EACH_REPLICA (host)
-        if (host->machine->realtime_set_us > since_us ||
-            host->machine->realtime_error_us != sim_world.hosts[0].machine->realtime_error_us)
-            return false;
-    return true;
+    const struct sim_key *key = sim_keyring_learn_token(invitation->token);
+    return sim_admission_expiry(sim_admission_last_entry(key), since_us);
+}
+
+static bool has_presented(const struct sim_host *host, const struct sim_key *token)
+{
+    for (const struct sim_key *key = sim_keyring_newest(); key; key = key->next)
+        if (key->host == host && key->invitation == token)
+            return true;
+    return false;
+}
+
+/* Returns the key of a random token that is used, cancelled or deleted, or NULL. It prefers the
+ * tokens that the host has presented before, unless `avoids_own` is set. */
+static const struct sim_key *choose_void_token(const struct sim_host *host, bool avoids_own)
+{
+    const struct sim_roster *roster = sim_documents_roster(sim_fleet_any(nullptr));
+    const struct sim_key *chosen = nullptr;
+    uint32_t n = 0;
+    for (const struct sim_key *key = sim_keyring_newest(); key; key = key->next) {
+        const struct sim_entry *entry = sim_roster_find(roster, key);
+        bool is_own = has_presented(host, key);
+        if (!key->is_of_token || (entry && !entry->admitted) || (is_own && avoids_own))
+            continue;
+        if (is_own && sim_one_in(2))
+            return key;
+        if (sim_one_in(++n))
+            chosen = key;
+    }
+    return chosen;
+}
+
+/* The machines that the old token named may be gone, so it gets the contacts of a new one. */
+static struct invitation with_key(struct invitation invitation, const struct sim_key *key)
+{
+    struct zn_token token;
+    struct zmqnet_diag diag;
+    int rc = zn_token_parse(invitation.token, &token, &diag);
+    assert(rc == 0);
+    memcpy(token.secret_key, key->secret, sizeof token.secret_key);
+    zn_token_write(&token, invitation.token);
+    return invitation;
 }
 
 /* The token may have expired after it had admitted the machine, whose name is then taken. */
 static void take_refusal(const struct sim_host *host, const struct invitation *invitation,
                          const struct zmqnet_diag *refusal)
 {
-    if (refusal->code != ZMQNET_ESECURITY || have_clocks_agreed_since(invitation->asked_us))
+    if (refusal->code != ZMQNET_ESECURITY ||
+        expiry_of(invitation, invitation->asked_us) == SIM_EXPIRY_NONE)
         SIM_FAIL(CLUSTER, host, "a valid token is refused with %s: %s",
                  zmqnet_error_name(refusal->code), refusal->text);
     struct sim_operation op = {.kind = SIM_OPERATION_REMOVE, .name = host->name};
@@ -123,6 +161,17 @@ static struct zmqnet_diag present(struct sim_host *host, const struct invitation
     return await_join(host, invitation);
 }
 
+static void expect_refusal(struct sim_host *host, const struct invitation *invitation,
+                           bool is_running, const char *why)
+{
+    const struct zmqnet_diag refusal = present(host, invitation, is_running, true);
+    if (refusal.code == 0)
+        SIM_FAIL(CLUSTER, host, "joins with a token that %s", why);
+    if (refusal.code != ZMQNET_ESECURITY)
+        SIM_FAIL(CLUSTER, host, "gets %s for a token that %s: %s", zmqnet_error_name(refusal.code),
+                 why, refusal.text);
+}
+
 static void finish_join(struct sim_host *host, enum zmqnet_role role)
 {
     struct sim_site *site = sim_site_of(host);
@@ -193,7 +242,15 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
     if (!is_fenced && how >= SIM_JOIN_RUNNING_WITH_DATA)
         sim_managed_await_calls(host);
 
+    /* A fenced machine ignores the option `join` if it has joined with that token. */
+    const struct sim_key *void_token = choose_void_token(host, is_fenced && !is_running);
     struct invitation invitation = invite(role);
+    if (sim_world.in_recipe && void_token && sim_one_in(3)) {
+        sim_note(SIM_STORY, "OPERATOR", "first tries the old token with key %u",
+                 void_token->number);
+        const struct invitation old = with_key(invitation, void_token);
+        expect_refusal(host, &old, is_running, "was used or cancelled");
+    }
     if (sim_world.in_recipe && sim_one_in(3)) {
         const struct sim_stolen_key key = sim_steal_invitation(invitation.token);
         sim_use_stolen_key(&key);
@@ -226,6 +283,13 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
     sim_thread_join(writer);
     sim_managed_aim_fault(host);
     finish_join(host, role);
+}
+
+void sim_managed_leave_token(void)
+{
+    static const enum zmqnet_role roles[] = {ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_OBSERVER,
+                                             ZMQNET_ROLE_NONE};
+    (void)invite(roles[sim_random_below(SIM_COUNT(roles))]);
 }
 
 void sim_managed_grow_to(unsigned n)
@@ -275,12 +339,7 @@ void sim_managed_try_void_token(struct sim_host *host, const char *token, const 
     struct invitation invitation = {.document = sim_documents_at(sim_fleet_any(NULL))};
     stpcpy(invitation.token, token);
     begin_empty_join(host);
-    const struct zmqnet_diag refusal = present(host, &invitation, false, false);
-    if (refusal.code == 0)
-        SIM_FAIL(CLUSTER, host, "joins with a token that %s", why);
-    if (refusal.code != ZMQNET_ESECURITY)
-        SIM_FAIL(CLUSTER, host, "gets %s for a token that %s: %s", zmqnet_error_name(refusal.code),
-                 why, refusal.text);
+    expect_refusal(host, &invitation, false, why);
     sim_managed_wipe(host);
 }
 
@@ -295,10 +354,23 @@ void sim_managed_join_late(struct sim_host *host)
     sim_nemesis_suspend();
     set_all_clocks(0);
     const struct invitation invitation = invite(ZMQNET_ROLE_MEMBER);
-    sim_note(SIM_STORY, "OPERATOR", "moves all clocks by two hours");
-    set_all_clocks(sim_one_in(2) ? (int64_t)LATE_US : -(int64_t)LATE_US);
+    static const int64_t jumps_s[] = {3300, 3800, 3800, 7200};
+    int64_t jump_s = jumps_s[sim_random_below(SIM_COUNT(jumps_s))] * (sim_one_in(2) ? 1 : -1);
+    sim_note(SIM_STORY, "OPERATOR", "moves all clocks by %" PRId64 " s", jump_s);
+    set_all_clocks(jump_s * (int64_t)ZN_SECOND);
+    uint64_t moved_us = sim_now_us();
     sim_managed_take_break();
-    sim_managed_try_void_token(host, invitation.token, "has expired");
+
+    begin_empty_join(host);
+    const struct zmqnet_diag refusal = present(host, &invitation, false, false);
+    if (refusal.code != 0) {
+        sim_managed_wipe(host);
+        take_refusal(host, &invitation, &refusal);
+    } else if (expiry_of(&invitation, moved_us) == SIM_EXPIRY_CERTAIN) {
+        SIM_FAIL(CLUSTER, host, "joins with a token that has expired");
+    } else {
+        finish_join(host, ZMQNET_ROLE_MEMBER);
+    }
     sim_nemesis_resume();
 }
 

@@ -15,10 +15,15 @@
  *   joins.c       the recipes that add machines
  *   operator.c    what all recipes need, such as waiting for the cluster to settle
  *   operations.c  runs an operation of zmqnet_cluster.h in a process of its own
+ *   promises.c    checks the result of each operation that succeeds
+ *   gate.c        sends requests to the cluster module with every key of the run
  *   thief.c       uses retired keys and invitations
  *   process.c     main() of machines and clients
  *   program.c     the replicated state machine, the handler, and the calls to both
  *   documents.c   checks the cluster documents that machines store
+ *   admission.c   the model of who may join and call: checks each edit of a document
+ *   roster.c      one version of a document in that model
+ *   keyring.c     all keys of a run
  *   ledger.c      checks the history of each log
  *   fleet.c       what the operator knows about the machines
  */

@@ -4,7 +4,10 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "sim/managed/admission.h"
+#include "sim/managed/documents.h"
 #include "sim/managed/program.h"
+#include "sim/managed/promises.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
 #include "zmqnet_health.h"
@@ -114,7 +117,11 @@ static int run(struct sim_operation *op)
 static void *operation_main(void *arg)
 {
     struct sim_operation *op = arg;
+    const struct sim_roster *before = sim_documents_roster(sim_this_host());
+    sim_admission_allow(op, sim_this_host());
     op->rc = run(op);
+    if (op->rc == 0)
+        sim_promises_check(op, sim_this_host(), before);
     if (op->rc != 0 && *op->token && strstr(op->diag.text, op->token))
         SIM_FAIL(CLUSTER, sim_this_host(), "puts a token into an error message");
     sim_service_check_leaks();

@@ -73,9 +73,11 @@ struct sim_host *sim_managed_outsider(struct sim_host *host);
 void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_join how);
 /* Adds machines until at least `n` have the role "member". */
 void sim_managed_grow_to(unsigned n);
+/* Creates a token that no machine gets. */
+void sim_managed_leave_token(void);
 /* Two machines present the same token. */
 void sim_managed_join_race(struct sim_host *host);
-/* The clocks move by two hours between the invitation and the join. */
+/* The clocks move by about an hour or two between the invitation and the join. */
 void sim_managed_join_late(struct sim_host *host);
 /* The machine dies before it has caught up, and later returns or is removed. */
 void sim_managed_join_and_die(struct sim_host *host);
@@ -84,6 +86,8 @@ void sim_managed_try_void_token(struct sim_host *host, const char *token, const 
 
 /* ---- changes.c ---- */
 
+/* Asks for a change that the cluster must refuse. */
+void sim_managed_make_mistake(void);
 void sim_managed_remove(struct sim_host *host, enum sim_removal how);
 void sim_managed_rotate(struct sim_host *host, bool has_absentee);
 /* All machines rotate at once, so their edits compete. */

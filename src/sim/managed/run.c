@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "base/units.h"
+#include "sim/managed/gate.h"
 #include "sim/managed/managed.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
@@ -47,6 +48,10 @@ static void *recipe_main(void *unused)
     struct sim_host *target = &sim_world.hosts[step->target];
     struct sim_host *host =
         target->is_replica && target->listing.listed ? target : sim_fleet_any(NULL);
+    if (sim_one_in(3))
+        sim_managed_leave_token();
+    if (sim_one_in(3))
+        sim_managed_make_mistake();
     switch (step->action) {
     case SIM_DO_EXPEL: sim_managed_remove(host, step->amount); break;
     case SIM_DO_ROTATE:
@@ -78,6 +83,7 @@ static void *recipe_main(void *unused)
     default: add_machine(step, target);
     }
     sim_managed_settle();
+    sim_gate_try_all_keys();
     sim_world.load = SIM_LOAD_FULL;
     sim_world.in_recipe = false;
     sim_excuse_end(SIM_REASON_RECIPE, nullptr);

@@ -111,6 +111,8 @@ static struct sim_step draw_recipe(const struct sim_plan *plan, struct zn_rand *
         step.amount = below(r, SIM_DAMAGE_WITHOUT_BACKUP);
     if (step.action == SIM_DO_FLIP_BIT || step.action == SIM_DO_LOSE_FILE)
         step.amount = 1 + below(r, 3);
+    if (step.action == SIM_DO_EXPEL && one_in(r, 2))
+        step.amount = SIM_REMOVAL_STOLEN;
     if (sim_action_has_role(step.action) && one_in(r, 4))
         step.role = PICK(r, ZMQNET_ROLE_OBSERVER, ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE);
     return step;
