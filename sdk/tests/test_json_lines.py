@@ -12,9 +12,10 @@ import pytest
 
 from support import built, nodejs, proc, python
 
-zmqnet = python.import_package()
+python.import_package()
 pytestmark = nodejs.unsanitized
 
+import zmqnet  # noqa: E402
 from zmqnet.service import exchange  # noqa: E402
 from zmqnet.testing import Sandbox  # noqa: E402
 from zmqnet.tools import data  # noqa: E402
@@ -80,9 +81,9 @@ def in_node(action, paths):
 @pytest.fixture(name="run", params=[in_python, in_node])
 def _run(request, tmp_path):
     def run(action, contents):
-        """Writes each content to a file. Returns the result of the action for each, or its error."""
+        """Writes each content to a file. Returns the action's result or error for each."""
         paths = [tmp_path / f"{i}.jsonl" for i in range(len(contents))]
-        for path, content in zip(paths, contents):
+        for path, content in zip(paths, contents, strict=True):
             path.write_bytes(content)
         return list(request.param(action, paths))
 

@@ -2,6 +2,7 @@
 #include "base/host_port.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -19,13 +20,22 @@ static const char too_long[] = "contains a host name longer than 253 bytes. Use 
 
 /* ---- the host ---- */
 
+/* Four numbers up to 255, of at most three digits each. */
+static bool is_dotted_quad(const char *host)
+{
+    for (int i = 0; i < 4; i++) {
+        const size_t n = strspn(host, DIGITS);
+        if (n == 0 || n > 3 || host[n] != (i < 3 ? '.' : '\0') || strtoul(host, nullptr, 10) > 255)
+            return false;
+        host += n + 1;
+    }
+    return true;
+}
+
 bool zn_host_valid(const char *host)
 {
-    unsigned a[4];
-    char more;
     if (host[strspn(host, DIGITS ".")] == '\0')
-        return sscanf(host, "%3u.%3u.%3u.%3u%c", &a[0], &a[1], &a[2], &a[3], &more) == 4 &&
-               a[0] < 256 && a[1] < 256 && a[2] < 256 && a[3] < 256;
+        return is_dotted_quad(host);
     const char *allowed = strchr(host, ':') ? HOST_CHARACTERS ":%" : HOST_CHARACTERS;
     return host[strspn(host, allowed)] == '\0';
 }

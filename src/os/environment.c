@@ -227,11 +227,11 @@ static bool is_listed(const char *name, const char *const *list)
 }
 
 /* The prefix is compared too, because it may contain the typo. */
-static bool resembles(const char *name, const char *known, const char *suffix)
+static bool resembles(const char *word, const char *known, const char *suffix)
 {
-    char whole[NAME_BYTES_MAX];
-    snprintf(whole, sizeof whole, PREFIX "%s%s%s", known, suffix[0] ? "_" : "", suffix);
-    return strcmp(name, whole) == 0 || zn_word_is_near_miss(name, whole);
+    char name[NAME_BYTES_MAX];
+    snprintf(name, sizeof name, PREFIX "%s%s%s", known, suffix[0] ? "_" : "", suffix);
+    return strcmp(word, name) == 0 || zn_word_is_near_miss(word, name);
 }
 
 /* Returns the variable that was meant by an unknown name, without the prefix, or nullptr. */

@@ -7,6 +7,7 @@
  * callbacks run in the loop. A query without a mistake returns the number of writes.
  */
 #define _GNU_SOURCE
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,7 @@ static void answer(const void *body, size_t bytes, const void **reply, size_t *r
     if (has_word(body, bytes, "deep"))
         chosen = memcpy(deep, "SECRET", sizeof "SECRET");
     *reply = chosen;
+    /* NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): this is the mistake under test */
     *reply_bytes = strlen(chosen);
 }
 
@@ -100,6 +102,7 @@ int main()
 {
     char outer[] = "fine";
     const char *kind = getenv("KIND");
+    assert(kind);
     struct zmqnet_raft_options log = {
         .program = "careless",
         .query = query,

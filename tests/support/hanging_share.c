@@ -5,6 +5,7 @@
  * as long as it exists. Other calls are not affected.
  */
 #define _GNU_SOURCE
+#include <assert.h>
 #include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -21,11 +22,12 @@
 static void enter(const char *call, int fd, const char *name)
 {
     const char *share = getenv("SHARE");
-    char link[32], path[PATH_MAX] = "", hang[PATH_MAX], hung[PATH_MAX], wanted[32] = "";
+    assert(share);
+    char link[32], directory[PATH_MAX] = "", hang[PATH_MAX], hung[PATH_MAX], wanted[32] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    if (name[0] != '/' && readlink(link, path, sizeof path - 1) < 0)
+    if (name[0] != '/' && readlink(link, directory, sizeof directory - 1) < 0)
         return;
-    if (strncmp(name[0] == '/' ? name : path, share, strlen(share)) != 0)
+    if (strncmp(name[0] == '/' ? name : directory, share, strlen(share)) != 0)
         return;
     snprintf(hang, sizeof hang, "%s.hang", share);
     snprintf(hung, sizeof hung, "%s.hung", share);

@@ -16,6 +16,8 @@ import { tablePrefix } from "./layout.js";
 import { budgetBytes, keepTied } from "./reachable.js";
 import { Mismatch, isPlainObject, readStored, writeStored } from "./values.js";
 
+/** @typedef {any} Value Whatever a program stores, so only checks at run time can narrow it. */
+
 const LOAN_OVERHEAD_BYTES = 800; // roughly the objects of a small row
 const SHARERS_MAX = 16; // the loans that one object may keep in memory
 const INVALID_MAX = 1000; // the loans that are kept because the migration may still correct them
@@ -30,15 +32,25 @@ const CROWDED =
 const KEY_CHANGED =
     "was changed, but that does not move the row. Delete the row, and set it under the new key";
 
+/** @param {unknown} value */
 export const isObject = (value) => typeof value === "object" && value !== null;
 
+/**
+ * @param {object} object
+ * @returns {Iterable<Value>}
+ */
 export function itemsOf(object) {
     if (Array.isArray(object)) return object;
     return isPlainObject(object) || !types.isMap(object) ? Object.values(object) : object.values();
 }
 
-/* Calls visit(object, loan) with each object through which `value` can be changed, including
- * itself. It skips the contents of an object for which that call returns false. */
+/**
+ * Calls visit(object, loan) with each object through which `value` can be changed, including
+ * itself. It skips the contents of an object for which that call returns false.
+ * @param {object} value
+ * @param {Loan} loan
+ * @param {(part: object, loan: Loan) => unknown} visit
+ */
 function visitParts(value, loan, visit) {
     if (!visit(value, loan) || ArrayBuffer.isView(value)) return;
     for (const item of itemsOf(value)) if (isObject(item)) visitParts(item, loan, visit);
@@ -46,6 +58,11 @@ function visitParts(value, loan, visit) {
 
 /* Where a value is stored. `name` is that of the table or the field. Only a row has a `keyText`. */
 export class Place {
+    /**
+     * @param {string} storeKey
+     * @param {string} name
+     * @param {string} [keyText]
+     */
     constructor(storeKey, name, keyText = undefined) {
         this.storeKey = storeKey;
         this.name = name;
@@ -62,7 +79,12 @@ export class Loan {
     isShared = false; // another loan has one of its objects
     hasEnded = false; // the record was replaced or deleted, so a change has no effect
 
-    /* `text` is the JSON that is stored. `whyClosed` is the error for a change. */
+    /**
+     * `text` is the JSON that is stored. `whyClosed` is the error for a change.
+     * @param {Place} place
+     * @param {Value} value
+     * @param {string} text
+     */
     constructor(place, value, text, whyClosed = "", encode = writeStored) {
         this.place = place;
         this.value = value;
@@ -85,21 +107,33 @@ export class Loan {
 
 /* Of all migrations of one attempt. */
 export class Loans {
+    /** @type {Map<string, Loan>} */
     open = new Map(); // by the key in the store
+    /** @type {Loan[]} */
     #closed = [];
+    /** @type {Map<object, Loan>} */
     #assigned = new Map(); // by its value, unless that is read again
+    /** @type {Map<object, Loan>} */
     #keys = new Map(); // the loan of each key that is an object
+    /** @type {Map<object, Loan>} */
     #owners = new Map(); // for each object, the last loan in which it was seen
+    /** @type {Loan[]} */
     #unseen = []; // the loans that `#owners` does not yet include
     #bytesUntilRelease = budgetBytes(false);
     #write;
 
-    /* write(place, value, oldText) stores a value, and returns its text. */
+    /**
+     * `write` stores a value, and returns its text.
+     * @param {(place: Place, value: Value, oldText: string) => string} write
+     */
     constructor(write) {
         this.#write = write;
     }
 
-    /* An open loan replaces the previous loan of its record. */
+    /**
+     * An open loan replaces the previous loan of its record.
+     * @param {Loan} loan
+     */
     lend(loan, isAssigned = false) {
         if (!loan.whyClosed) this.end(loan.place.storeKey);
         if (!isObject(loan.value)) return;
@@ -109,13 +143,20 @@ export class Loans {
         if (isAssigned) this.#assigned.set(loan.value, loan);
     }
 
-    /* Returns false if the value of this open loan must not be handed out again. */
+    /**
+     * Returns false if the value of this open loan must not be handed out again.
+     * @param {Loan} loan
+     */
     lendAgain(loan) {
         for (const one of this.#unseen.splice(0)) if (!one.hasEnded) this.#noteParts(one);
         this.#assigned.delete(loan.value);
         return !loan.isShared;
     }
 
+    /**
+     * @param {Place & { keyText: string }} place
+     * @param {unknown} key
+     */
     lendKey({ name, keyText }, key) {
         if (!isObject(key)) return;
         this.lend(
@@ -123,12 +164,16 @@ export class Loans {
         );
     }
 
-    /* A migration may change a key that it has read, in order to address another row. */
+    /**
+     * A migration may change a key that it has read, in order to address another row.
+     * @param {Value} key
+     */
     noteUseOfKey(key) {
         const loan = this.#keys.get(key);
         if (loan) loan.text = writeStored(key);
     }
 
+    /** @param {string} storeKey */
     end(storeKey) {
         const loan = this.open.get(storeKey);
         if (!loan) return;
@@ -141,7 +186,10 @@ export class Loans {
         if (!this.#owners.has(loan.value)) this.#bytesUntilRelease += loan.sizeBytes;
     }
 
-    /* Closes an open loan, so that its record can be lent again. Returns the stored JSON. */
+    /**
+     * Closes an open loan, so that its record can be lent again. Returns the stored JSON.
+     * @param {Loan} loan
+     */
     retire(loan) {
         this.#writeBack(loan);
         loan.whyClosed = OUTDATED;
@@ -162,6 +210,10 @@ export class Loans {
         this.open.clear();
     }
 
+    /**
+     * @param {string} from
+     * @param {string} to
+     */
     renameTable(from, to) {
         const [prefix, newPrefix] = [tablePrefix(from), tablePrefix(to)];
         for (const [key, loan] of [...this.open].filter(([key]) => key.startsWith(prefix))) {
@@ -171,8 +223,12 @@ export class Loans {
         }
     }
 
-    /* Throws Mismatch if one object is filled and stored again and again, because all of those
-     * records would end with its last contents. */
+    /**
+     * Throws Mismatch if one object is filled and stored again and again, because all of those
+     * records would end with its last contents.
+     * @param {Place} place
+     * @param {Value} value
+     */
     checkNotReused(place, value) {
         const loan = this.#assigned.get(value);
         if (!loan || loan.hasEnded || loan.whyClosed) return;
@@ -183,7 +239,10 @@ export class Loans {
             );
     }
 
-    /* After the migration may have put the objects of another loan into this record. */
+    /**
+     * After the migration may have put the objects of another loan into this record.
+     * @param {string} storeKey
+     */
     review(storeKey) {
         const loan = this.open.get(storeKey);
         if (!loan || loan === this.#unseen.at(-1)) return;
@@ -191,6 +250,7 @@ export class Loans {
         this.#bytesUntilRelease -= LOAN_OVERHEAD_BYTES;
     }
 
+    /** @param {Loan} loan */
     #keep(loan) {
         if (loan.whyClosed) this.#closed.push(loan);
         else this.open.set(loan.place.storeKey, loan);
@@ -198,6 +258,7 @@ export class Loans {
         this.#unseen.push(loan);
     }
 
+    /** @param {Loan} loan */
     #noteParts(loan) {
         const seen = new Set(); // the value may have a cycle
         visitParts(loan.value, loan, (part) => {
@@ -210,6 +271,7 @@ export class Loans {
         });
     }
 
+    /** @param {Loan} loan */
     #writeBack(loan) {
         try {
             if (!loan.hasChanged()) return;
@@ -229,6 +291,7 @@ export class Loans {
 
     /* In a function of its own, so that no variable refers to a loan during the collection. */
     #takeAll() {
+        /** @type {[Loan[], Loan[]]} */
         const [loans, invalid] = [[], []];
         for (const loan of [...this.#closed, ...this.open.values()]) {
             try {
@@ -246,9 +309,15 @@ export class Loans {
     }
 }
 
-/* Returns a WeakMap through which each object keeps its loans alive. It may add loans. */
+/**
+ * Returns a WeakMap through which each object keeps its loans alive. It may add loans.
+ * @param {Loan[]} loans
+ */
 function tie(loans) {
-    const [ties, crowded] = [new WeakMap(), []];
+    const ties = new WeakMap();
+    /** @type {object[]} */
+    const crowded = [];
+    /** @type {(part: object, loan: Loan) => boolean} */
     const tieTo = (part, loan) => {
         const sharers = ties.get(part);
         if (sharers?.at(-1) === loan) return false;

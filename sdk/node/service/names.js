@@ -11,6 +11,16 @@
  */
 import { Mismatch } from "./values.js";
 
+/** @import { Definition } from "./definition.js" */
+
+/**
+ * @typedef {object} Kind
+ * @property {(definition: Definition) => Iterable<[string, string]>} own The names that the release
+ *     has, each with its stored name.
+ * @property {(name: string) => string} remedy How a migration declares a name.
+ * @property {RegExp} declarations Finds such declarations in the source of a migration.
+ */
+
 const NEAR_MISS_CHARACTERS_MIN = 4; // shorter names are often similar on purpose
 
 /* In the result of outline(), the calls that declare their literal arguments. */
@@ -18,8 +28,7 @@ const TABLE_CALLS = /\.(?:create|rename|drop)Table\("(\p{XIDC}+)"(?:,"(\p{XIDC}+
 const FIELD_CALLS = /\.fields\.delete\("(\p{XIDC}+)"/gu;
 const WORK_CALLS = /\.work\("(\p{XIDC}+)"\)\.(?:discard\(\)|rename\((?:"(\p{XIDC}+)")?)/gu;
 
-/* For each kind of name: what the release has, as pairs of its own name and the stored name, and
- * how a migration declares a name. */
+/** @type {Record<"table" | "field" | "function", Kind>} */
 const KINDS = {
     table: {
         own: ({ tables }) => Array.from(tables, ([name, type]) => [name, type.storedName]),
@@ -41,30 +50,44 @@ const KINDS = {
 /* The names of one kind that the migrations of one attempt have used. */
 export class Names {
     #kind;
+    /** @type {Set<string>} */
     #stored = new Set(); // in the old data
+    /** @type {Set<string>} */
     #declared = new Set();
+    /** @type {Map<string, number>} */
     #absent = new Map(); // with the first migration that used each
 
+    /** @param {keyof typeof KINDS} kind */
     constructor(kind) {
         this.#kind = kind;
     }
 
+    /** @param {Iterable<string>} names */
     noteStored(names) {
         for (const name of names) this.#stored.add(name);
     }
 
-    /* Only the first use counts, because a write puts even a misspelt name into the data. */
+    /**
+     * Only the first use counts, because a write puts even a misspelt name into the data.
+     * @param {string} name
+     * @param {number} version
+     * @param {() => boolean} isInData
+     */
     use(name, version, isInData) {
         if (this.#stored.has(name) || this.#absent.has(name)) return;
         if (isInData()) this.#stored.add(name);
         else this.#absent.set(name, version);
     }
 
+    /** @param {string[]} names */
     declare(...names) {
         for (const name of names) this.#declared.add(name);
     }
 
-    /* Throws Mismatch. */
+    /**
+     * Throws Mismatch.
+     * @param {Definition} definition
+     */
     check(definition) {
         const kind = KINDS[this.#kind];
         const own = new Map(kind.own(definition));
@@ -84,21 +107,34 @@ export class Names {
     }
 }
 
-/* Finds the calls that this attempt has not made, because their migration ran in an earlier
- * upgrade, or because they depend on a condition. */
+/**
+ * Finds the calls that this attempt has not made, because their migration ran in an earlier
+ * upgrade, or because they depend on a condition.
+ * @param {Kind} kind
+ * @param {string} name
+ * @param {Definition} definition
+ */
 function isDeclaredInCode({ declarations }, name, { migrations }) {
     const calls = [...migrations.values()].flatMap((m) => [...outline(m).matchAll(declarations)]);
     return calls.some((call) => call.includes(name));
 }
 
-/* The source of a function, without white space, and with one kind of quotes. */
+/**
+ * The source of a function, without white space, and with one kind of quotes.
+ * @param {Function} run
+ */
 const outline = (run) => String(run).replace(/\s/g, "").replace(/['`]/g, '"');
 
+/** @param {string} name */
 const isNearMiss = (name, other = "") =>
     Math.max(name.length, other.length) >= NEAR_MISS_CHARACTERS_MIN && distance(name, other) <= 1;
 
-/* The number of characters to insert, delete, replace or swap, apart from their case (the optimal
- * string alignment distance). */
+/**
+ * The number of characters to insert, delete, replace or swap, apart from their case (the optimal
+ * string alignment distance).
+ * @param {string} first
+ * @param {string} second
+ */
 function distance(first, second) {
     const [a, b] = [first.toLowerCase(), second.toLowerCase()];
     const rows = [Array.from({ length: b.length + 1 }, (_, j) => j)];

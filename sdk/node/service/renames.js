@@ -10,22 +10,52 @@
 import { FIELD, bytesOf, rangeOf, tablePrefix } from "./layout.js";
 import { isTable, misfit, own, pathOf, rowFieldsOf } from "./schema.js";
 
+/** @import { Definition } from "./definition.js" */
+/** @import { Store } from "./store.js" */
+
+/** @typedef {Record<string, { type: { kind: string }[] }>} Fields A part of a schema. */
+/** @typedef {Record<string, string[]>} Declared The names in each place: see placeOf(). */
+/** @typedef {{ fields: Fields, declared?: Declared }} Schema */
+/** @typedef {[string, Fields[string]]} Entry A field with its name. */
+/** @typedef {[name: string, member: string | null, refusal: string]} Suspect */
+
+/**
+ * @param {Fields} one
+ * @param {Fields} other
+ */
 const onlyIn = (one, other) => Object.keys(one).filter((name) => !own(other, name));
 
-/* The key of a table's rows in `declared`. That of the state itself is "". */
+/**
+ * The key of a table's rows in `declared`. That of the state itself is "".
+ * @param {string} [table]
+ */
 const placeOf = (table) => (table ? `${table}[]` : "");
 
+/**
+ * @param {Declared} declared
+ * @param {string | undefined} table
+ * @param {string} name
+ */
 const isDeclared = (declared, table, name) => own(declared, placeOf(table))?.includes(name);
 
+/**
+ * @param {Definition} definition
+ * @returns {Declared}
+ */
 export function declaredBy({ described }) {
     const places = Object.entries(described).map(([n, field]) => [placeOf(n), rowFieldsOf(field)]);
     const entries = [[placeOf(), described], ...places].map(([p, f]) => [p, Object.keys(f).sort()]);
     return Object.fromEntries(entries.filter(([, names]) => names.length > 0));
 }
 
-/* Whether an ordinary field or a table has data, or else a `member` of the objects in it. A member
+/**
+ * Whether an ordinary field or a table has data, or else a `member` of the objects in it. A member
  * counts at any depth, so that no record needs parsing. The text of a key cannot occur inside of a
- * string, where its quotes would be escaped. */
+ * string, where its quotes would be escaped.
+ * @param {Store} store
+ * @param {string} name
+ * @param {string | null} [member]
+ */
 export function hasData(store, name, member = undefined) {
     const key = typeof member === "string" ? `${JSON.stringify(member)}:` : "";
     if (store.get(FIELD + bytesOf(name))?.includes(key)) return true;
@@ -34,8 +64,15 @@ export function hasData(store, name, member = undefined) {
     return false;
 }
 
-/* Yields [name, member, refusal] for each omitted name that the definition would hide if it has
- * data. `stored` are the stored fields of the state, or of the rows of `table`. */
+/**
+ * Yields each omitted name that the definition would hide if it has data. `stored` are the stored
+ * fields of the state, or of the rows of `table`.
+ * @param {Definition} definition
+ * @param {string | undefined} table
+ * @param {Fields} stored
+ * @param {Entry[]} omitted
+ * @returns {Generator<Suspect>}
+ */
 function* suspectsIn(definition, table, stored, omitted) {
     const fields = table ? rowFieldsOf(definition.described[table]) : definition.described;
     const added = onlyIn(fields, stored);
@@ -49,10 +86,16 @@ function* suspectsIn(definition, table, stored, omitted) {
     }
 }
 
-/* For data of the definition's version. Without `declared`, which 0.5.0 has not stored, each
- * omission may be years old. It is then a suspect, but no reason for a refusal. */
+/**
+ * For data of the definition's version. Without `declared`, which 0.5.0 has not stored, each
+ * omission may be years old. It is then a suspect, but no reason for a refusal.
+ * @param {Definition} definition
+ * @param {Schema} schema
+ */
 export function suspectsOf(definition, { fields, declared }) {
+    /** @type {(table: string | undefined, stored: Fields) => Suspect[]} */
     const inPlace = (table, stored) => {
+        /** @param {Entry} entry */
         const wasDeclared = ([name]) => !declared || isDeclared(declared, table, name);
         const candidates = Object.entries(stored).filter(wasDeclared);
         return [...suspectsIn(definition, table, stored, candidates)];
@@ -64,15 +107,26 @@ export function suspectsOf(definition, { fields, declared }) {
     ];
 }
 
+/**
+ * @param {Store} store
+ * @param {Suspect[]} suspects
+ */
 export const findRefusal = (store, suspects) =>
     suspects.find(([name, member]) => hasData(store, name, member))?.[2];
 
-/* Throws if the definition would hide migrated data. `schema` is from before the migrations, and
+/**
+ * Throws if the definition would hide migrated data. `schema` is from before the migrations, and
  * `remains` describes the fields and tables that have data afterwards. A name that the migrations
  * have created counts as declared, because it may be misspelt. A table that they have filled is not
  * new. A field that they have set is, because its value may only be the fallback for a misspelt
- * source. */
+ * source.
+ * @param {Store} store
+ * @param {Definition} definition
+ * @param {Schema} schema
+ * @param {Fields} remains
+ */
 export function checkMigrated(store, definition, { fields, declared = {} }, remains) {
+    /** @param {Entry} entry */
     const counts = ([name]) => !own(fields, name) || isDeclared(declared, undefined, name);
     const candidates = Object.entries(remains).filter(counts);
     const filled = Object.fromEntries(Object.entries(remains).filter(([, one]) => isTable(one)));
@@ -88,6 +142,13 @@ export function checkMigrated(store, definition, { fields, declared = {} }, rema
     if (refusal) throw misfit(`after the migration, ${refusal}`);
 }
 
+/**
+ * @param {string} service
+ * @param {string | undefined} table
+ * @param {string} from
+ * @param {string} to
+ * @param {boolean} isOfTable
+ */
 function explain(service, table, from, to, isOfTable) {
     const [fromPath, toPath] = [from, to].map((name) => pathOf({ table, name }));
     let move = `data.renameTable("${from}", "${to}")`;

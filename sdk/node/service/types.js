@@ -8,17 +8,31 @@
 import { types } from "node:util";
 import { Mismatch, isPlainObject, stepOf, writeStored } from "./values.js";
 
+/** @typedef {any} Value Whatever a program stores, so only checks at run time can narrow it. */
+/** @typedef {Map<object, Value>} Own The stored value of each element that a command has read. */
+/** @typedef {WeakMap<object, () => Value>} Originals Call.displaced. */
+
 const KEPT_TYPES = new Set(["number", "string", "boolean", "bigint"]);
 
+/** @param {unknown} value */
 const isObject = (value) => typeof value === "object" && value !== null;
+/** @param {unknown} value */
 const isContainer = (value) => Array.isArray(value) || isPlainObject(value) || types.isMap(value);
 
+/**
+ * @param {string} from
+ * @param {string} to
+ */
 const changed = (from, to) =>
     new Mismatch(
         `would change from ${from} to ${to}. If a caller has sent the value, give the method a ` +
             "schema in `args`. To change the type on purpose, write a migration",
     );
 
+/**
+ * @param {Value} value
+ * @param {object[]} elements
+ */
 function collectElements(value, elements) {
     if (Array.isArray(value)) {
         for (const item of value) {
@@ -34,13 +48,19 @@ function collectElements(value, elements) {
     return elements;
 }
 
-/* The objects that are elements of arrays in a value that has just been decoded from `text`. */
+/**
+ * The objects that are elements of arrays in a value that has just been decoded from `text`.
+ * @param {Value} value
+ * @param {string} text
+ */
 export const elementsOf = (value, text) =>
     text.includes("[") ? collectElements(value, []) : undefined;
 
-/* The functions below return a Mismatch, or undefined. `own`, if it is given, maps the elements
- * that the command has read to their stored values. */
-
+/**
+ * @param {Record<string, Value>} before
+ * @param {Record<string, Value>} after
+ * @param {Own} [own]
+ */
 function findInObject(before, after, own) {
     for (const key of Object.keys(before)) {
         const found = Object.hasOwn(after, key) && find(before[key], after[key], own);
@@ -49,6 +69,11 @@ function findInObject(before, after, own) {
     return undefined;
 }
 
+/**
+ * @param {Map<Value, Value>} before
+ * @param {Map<Value, Value>} after
+ * @param {Own} [own]
+ */
 function findInMap(before, after, own) {
     for (const [key, item] of before) {
         const found = find(item, after.get(key), own);
@@ -57,8 +82,13 @@ function findInMap(before, after, own) {
     return undefined;
 }
 
-/* An object that was read is compared with its own stored value. A position identifies any other
- * element only if no element has been removed or moved. */
+/**
+ * An object that was read is compared with its own stored value. A position identifies any other
+ * element only if no element has been removed or moved.
+ * @param {Value[]} before
+ * @param {Value[]} after
+ * @param {Own} [own]
+ */
 function findInArray(before, after, own) {
     const stored = own && after.map((item) => own.get(item));
     let hasPositions =
@@ -72,13 +102,23 @@ function findInArray(before, after, own) {
     return undefined;
 }
 
-/* Whether an element has left its position, and has appeared in another one. */
+/**
+ * Whether an element has left its position, and has appeared in another one.
+ * @param {Value[]} before
+ * @param {Value[]} after
+ */
 function hasMoved(before, after) {
     const [oldTexts, newTexts] = [before, after].map((array) => array.map(writeStored));
     const left = new Set(oldTexts.filter((text, i) => text !== newTexts[i]));
     return newTexts.some((text, i) => text !== oldTexts[i] && left.has(text));
 }
 
+/**
+ * @param {Value} before
+ * @param {Value} after
+ * @param {Own} [own]
+ * @returns {Mismatch | undefined}
+ */
 function find(before, after, own) {
     if (before === after) return undefined;
     const [from, to] = [typeof before, typeof after];
@@ -93,8 +133,14 @@ function find(before, after, own) {
     return types.isMap(before) && types.isMap(after) ? findInMap(before, after, own) : undefined;
 }
 
+/**
+ * @param {Value} value
+ * @param {Originals} originals
+ * @returns {Mismatch | undefined}
+ */
 function findInMoved(value, originals) {
-    const found = originals.has(value) && find(originals.get(value)(), value);
+    const original = originals.get(value);
+    const found = original && find(original(), value);
     if (found) return found;
     if (!isContainer(value)) return undefined;
     for (const [key, item] of isPlainObject(value) ? Object.entries(value) : value.entries()) {
@@ -104,18 +150,28 @@ function findInMoved(value, originals) {
     return undefined;
 }
 
-/* Throws Mismatch if `value` contains an object that has left its row, and has changed a type.
- * `originals` is Call.displaced. writeStored() must accept the value. */
+/**
+ * Throws Mismatch if `value` contains an object that has left its row, and has changed a type.
+ * writeStored() must accept the value.
+ * @param {Value} value
+ * @param {Originals} [originals]
+ */
 export function checkMoved(value, originals) {
     const found = originals && findInMoved(value, originals);
     if (found) throw found;
 }
 
-/* Throws Mismatch if a place that exists in both values has changed its type. writeStored() must
- * accept both values. `elements` is from elementsOf(), if the command has read `before`. */
+/**
+ * Throws Mismatch if a place that exists in both values has changed its type. writeStored() must
+ * accept both values. `elements` is from elementsOf(), if the command has read `before`.
+ * @param {Value} before
+ * @param {Value} after
+ * @param {object[]} [elements]
+ */
 export function checkTypes(before, after, elements = undefined) {
-    const own = elements?.length > 0 ? new Map() : undefined;
-    if (own) collectElements(before, []).forEach((stored, i) => own.set(elements[i], stored));
+    const own = elements?.length
+        ? new Map(collectElements(before, []).map((stored, i) => [elements[i], stored]))
+        : undefined;
     const found = find(before, after, own);
     if (found) throw found;
 }

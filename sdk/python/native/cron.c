@@ -13,7 +13,7 @@ static bool call_offset_at(int64_t time_s, int32_t *offset_s, void *function)
     return is_read;
 }
 
-static PyObject *cron_check(PyObject *module, PyObject *args)
+static PyObject *cron_check(PyObject *, PyObject *args)
 {
     const char *expression, *name;
     Py_ssize_t expression_bytes, name_bytes;
@@ -32,7 +32,7 @@ static PyObject *cron_check(PyObject *module, PyObject *args)
     return py_text(status == 0 ? "" : diag.text);
 }
 
-static PyObject *cron_next_us(PyObject *module, PyObject *args)
+static PyObject *cron_next_us(PyObject *, PyObject *args)
 {
     const char *expression;
     PyObject *offset_at;

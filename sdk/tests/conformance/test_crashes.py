@@ -139,7 +139,7 @@ def test_the_command_line_stops_too_when_its_call_crashes_the_relay(mesh, langua
         added = mesh.zmqnet("send", "--ordered", "--json", "-t", "60s", body_of(ADD))
         relay = ["--data", mesh.dir / added.json["leader"]]
         send = mesh.spawn(env.ZMQNET, "send", "--ordered", *relay, "-t", "40s", body_of(op.die()))
-        supervisor.until(lambda: send.code is not None)
+        supervisor.until(lambda send=send: send.code is not None)
         assert send.wait() == 5 and send.err.matching("two processes have crashed")
         supervisor.assert_two_deaths()
 

@@ -3,6 +3,7 @@
 src/service/core/cron.c checks the rules themselves. Here they meet each package's real zones."""
 
 import datetime
+import itertools
 import zoneinfo
 from random import Random
 
@@ -15,7 +16,7 @@ pytestmark = pytest.mark.limit(120)
 
 BERLIN = "Europe/Berlin"  # in 2030, its clocks change at 01:00 UTC on 31 March and on 27 October
 LORD_HOWE = "Australia/Lord_Howe"  # its clocks change by half an hour
-# The expression, the zone, the start, and the next runs. All times are in UTC, and by default in 2030.
+# The expression, the zone, the start, and the next runs. Times are in UTC, by default in 2030.
 SCHEDULES = [
     ("0 3 * * *", None, "01-01T03:00", "01-02T03:00 01-03T03:00"),
     ("@weekly", None, "01-01T00:00", "01-06T00:00 01-13T00:00"),
@@ -143,7 +144,7 @@ def changes_of(name, year):
     """The last whole hour before each change of the zone's clocks, in local time."""
     zone, start = zoneinfo.ZoneInfo(name), int(instant(f"{year}-01-01T00:00"))
     hours = [datetime.datetime.fromtimestamp(start + HOUR * i, zone) for i in range(365 * 24)]
-    return [a for a, b in zip(hours, hours[1:]) if a.utcoffset() != b.utcoffset()]
+    return [a for a, b in itertools.pairwise(hours) if a.utcoffset() != b.utcoffset()]
 
 
 def draw_field(draw, low, high, near, names=""):

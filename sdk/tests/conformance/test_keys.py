@@ -81,7 +81,7 @@ def test_full_keys_refuse_only_new_keys_until_an_operator_shortens_them(mesh, dr
     first = [pay(number) for number in range(7)]
     problem = mesh.reports("keys_full", remedy="zmqnet shorten-keys")
     assert "% of the room" in problem["text"] and "kept for 24h" in problem["remedy"]
-    with pytest.raises(CallError, match="was not run.*Try again later") as raised:
+    with pytest.raises(CallError, match=r"was not run.*Try again later") as raised:
         for number in range(7, 15):
             first.append(pay(number))
     assert raised.value.code == 503 and driver.query(NOTES_N) == first[-1]
@@ -109,7 +109,7 @@ def test_full_keys_refuse_only_new_keys_until_an_operator_shortens_them(mesh, dr
 
 
 def test_a_refusal_with_400_reaches_a_task(mesh, driver):
-    """The package repeats such a call without the member `task`, which a leader of 0.5.0 refuses."""
+    """The package repeats such a call without `task`, a member that a leader of 0.5.0 refuses."""
     mesh.edit_peers(lambda file: file.update(info={}, replicas=file["replicas"][:1]))
     driver.open(service(tasks={"pay": {"attempts": 1}}), timeout=120, **ALPHA)
     driver.command(task("pay", op.call_once("k", "ring", args(NOTE, op.refuse(400, "too late")))))

@@ -55,7 +55,7 @@ def check(mesh: Mesh, language: str, *cases: Case) -> None:
     sources = [getattr(case, language) for case in cases]
     plan = [
         {"migrations": [source] if type(source) is str else source, "applied_n": case.applied_n}
-        for source, case in zip(sources, cases)
+        for source, case in zip(sources, cases, strict=True)
     ]
     (mesh.dir / "cases.json").write_text(json.dumps(plan))
     program = start_program(mesh, language, "migrations", "cases.json")
@@ -291,8 +291,8 @@ def test_a_misspelt_name_fails(mesh: Mesh, language: str) -> None:
         ),
         # The customer has skipped the releases that had these names.
         Case(*drop, {}),
-        Case(*map(list, zip(convert, drop)), {}),
-        Case(*map(list, zip(drop, convert)), {}, applied_n=1),
+        Case(*map(list, zip(convert, drop, strict=True)), {}),
+        Case(*map(list, zip(drop, convert, strict=True)), {}, applied_n=1),
         Case(
             f"{convert[0]}; data.rename_table('COUPONS'.lower(), 'archive')",
             f"{convert[1]}; data.renameTable('COUPONS'.toLowerCase(), 'archive')",

@@ -87,7 +87,7 @@ def test_a_declared_removal_keeps_the_data_for_a_rollback(driver):
         assert driver.sandbox(OLD).query(DATA) == FILLED
         assert driver.sandbox(new).query(op.size("sales")) == 1
     driver.sandbox({"tables": {}, "fields": {"x": ["int", 0]}, "removed": ["orders", "sales"]})
-    with pytest.raises(CallError, match="TypeError: .*declares orders as removed, but"):
+    with pytest.raises(CallError, match=r"TypeError: .*declares orders as removed, but"):
         driver.sandbox(OLD | {"removed": ["orders"]})
 
 

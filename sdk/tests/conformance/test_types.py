@@ -66,6 +66,6 @@ def test_a_timer_cannot_change_a_type(driver):
     driver.sandbox(service("int") | {"commands": {"ring": {}}})
     program = json.dumps(op.assign(STATE, "unwritten", "5"))
     driver.command(op.set_timer("t", 1, "ring", {"program": program}))
-    with pytest.raises(CallError, match="unwritten (must be int|would change from a number)"):
+    with pytest.raises(CallError, match=r"unwritten (must be int|would change from a number)"):
         driver.ask("advance", seconds=2)
     assert driver.query(op.field(STATE, "unwritten")) == 10

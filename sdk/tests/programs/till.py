@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""till.py USER GROUP UMASK [OPTION=VALUE...]: makes one call as that user, and then keeps running."""
+"""till.py USER GROUP UMASK [OPTION=VALUE...]: makes one call as that user, and keeps running."""
 
 import dataclasses
 import os

@@ -21,7 +21,7 @@ size_t zn_number_digits(struct zn_span number);
 bool zn_number_fits_double(struct zn_span number);
 bool zn_number_fits_integer(struct zn_span number);
 /* Returns false unless the JSON number is whole and fits into 64 bits, such as 5.0 or 5E+3. */
-bool zn_number_to_integer(struct zn_span number, int64_t *integer);
+bool zn_number_to_integer(struct zn_span text, int64_t *integer);
 
 /* Compares JSON numbers exactly, and returns -1, 0 or 1. Any other text, such as "NaN", sorts after
  * all numbers. */

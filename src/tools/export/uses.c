@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/export/uses.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -150,7 +151,7 @@ static void link_groups(struct zn_uses *uses)
     struct zn_token *clause = nullptr;
     for (struct zn_token *token = uses->tokens; token < uses->tokens + uses->tokens_n; token++) {
         bool is_end = is(token, "END") && is(group, "CASE") && !is(token - 1, "WHEN THEN ELSE .");
-        while (is(token, ")") && is(group, "CASE"))
+        while (group && is(token, ")") && is(group, "CASE"))
             group = group->group;
         if (group && (is_end || is(token, ")"))) {
             group->partner = token;
@@ -440,6 +441,7 @@ static enum verdict leave_select(struct zn_uses *uses, struct expression *e)
 /* Judges the use of an expression, or replaces it by the expression that passes its value on. */
 static enum verdict step(struct zn_uses *uses, struct expression *e)
 {
+    assert(e->first && e->last);
     struct zn_token *group = e->first->group;
     const struct zn_token *clause = e->first->clause;
     if (is(e->last + 1, "-> ->>")) {

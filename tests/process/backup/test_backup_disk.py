@@ -145,7 +145,9 @@ def test_a_disk_is_missed_between_two_backups_and_its_replacement_gets_one():
 
 
 @preloads
-@pytest.mark.parametrize("call", "mkdir open stat list create write sync rename remove".split())
+@pytest.mark.parametrize(
+    "call", ["mkdir", "open", "stat", "list", "create", "write", "sync", "rename", "remove"]
+)
 def test_a_share_that_hangs_stops_no_recovery(call):
     with Machine() as machine:
         share = Share(machine.dir)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Addresses and peers files as people write them give the clean result, or an error with the cause."""
+"""Addresses and peers files as people write them give the clean result, or a precise error."""
 
 from pathlib import Path
 

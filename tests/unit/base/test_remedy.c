@@ -2,8 +2,10 @@
 /* A shell reads a quoted word as that word. */
 #include "unit.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -16,28 +18,45 @@ static void assert_shell_reads(const char *quoted, const char *word)
     char command[ZN_QUOTED_MAX + 32], expected[ZN_QUOTED_MAX + 2], output[ZN_QUOTED_MAX + 2] = "";
     snprintf(command, sizeof command, "printf '[%%s]' %s", quoted);
     snprintf(expected, sizeof expected, "[%s]", word);
-    FILE *file = tmpfile();
-    assert_non_null(file);
+    const int fd = memfd_create("output", MFD_CLOEXEC);
+    assert(fd >= 0);
     const pid_t shell = fork();
     if (shell == 0) {
-        dup2(fileno(file), STDOUT_FILENO);
+        dup2(fd, STDOUT_FILENO);
         execl("/bin/sh", "sh", "-c", command, nullptr);
         _exit(127);
     }
     int status;
     assert_int_equal(waitpid(shell, &status, 0), shell);
     assert_int_equal(status, 0);
-    assert_int_equal(pread(fileno(file), output, sizeof output - 1, 0), strlen(expected));
-    fclose(file);
+    assert_int_equal(pread(fd, output, sizeof output - 1, 0), strlen(expected));
+    close(fd);
     assert_string_equal(output, expected);
 }
 
 TEST(a_quoted_word_survives_a_log_and_a_shell)
 {
+    static const char right_to_left_override[] = {'\xe2', '\x80', '\xae', '\0'};
     static const char *const words[] = {
-        "",    "a b",  "a;echo b", "it's",     "\"$HOME\"",    "$(echo x)", "`echo x`",
-        "*",   "~",    "#",        "a\\n",     "Größe",        "a\nb",      "\n'\\c%s$(echo x)",
-        "\t7", "-\n-", "\033[2J",  "\xff\xfe", "\xe2\x80\xae",
+        "",
+        "a b",
+        "a;echo b",
+        "it's",
+        "\"$HOME\"",
+        "$(echo x)",
+        "`echo x`",
+        "*",
+        "~",
+        "#",
+        "a\\n",
+        "Größe",
+        "a\nb",
+        "\n'\\c%s$(echo x)",
+        "\t7",
+        "-\n-",
+        "\033[2J",
+        "\xff\xfe",
+        right_to_left_override,
     };
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         char logged[ZN_QUOTED_MAX];

@@ -3,6 +3,7 @@
 #include "unit.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -19,10 +20,10 @@ int fchmodat(int dir, const char *name, mode_t mode, int flags)
     if (flags == 0)
         return (int)syscall(SYS_fchmodat, dir, name, mode);
     if (replaces_socket_with_link) {
-        char *other = realpath("other", nullptr);
+        char other[PATH_MAX];
+        assert_non_null(realpath("other", other));
         assert_int_equal(unlinkat(dir, name, 0), 0);
         assert_int_equal(symlinkat(other, dir, name), 0);
-        free(other);
     }
     errno = ENOTSUP;
     return -1;

@@ -139,12 +139,13 @@ class Loans:
         """Raises Mismatch if one object is filled and assigned again and again, because all of
         those records would end with its last contents."""
         loan = self._assigned.get(id(value))
-        if loan and not loan.why_closed and loan.place.key != place.key:
-            if changed_text(value, loan.text):
-                raise Mismatch(
-                    f"is the same object as {loan.place}, and has been changed since it was "
-                    "assigned there. Assign a new object to each record"
-                )
+        if not loan or loan.why_closed or loan.place.key == place.key:
+            return
+        if changed_text(value, loan.text):
+            raise Mismatch(
+                f"is the same object as {loan.place}, and has been changed since it was "
+                "assigned there. Assign a new object to each record"
+            )
 
     def review(self, key: bytes) -> None:
         """After the migration may have put the objects of another loan into this record."""
@@ -189,7 +190,8 @@ class Loans:
                 self.write(loan.place, text)
                 loan.text = text
         except Mismatch as mismatch:
-            raise mismatch.at(str(loan.place))
+            mismatch.at(str(loan.place))
+            raise
 
     def _release(self) -> None:
         loans, invalid = [*self._closed, *self.open.values()], set[Loan]()
@@ -243,11 +245,11 @@ def find_holders(loans: list[Loan]) -> list[tuple[Json, list[Loan]]]:
     explained.update(id(loan.value) for loan in loans)
     counts = reference_counts(objects)
     held: dict[int, Json] = {}
-    for part, count in zip(objects, counts):
+    for part, count in zip(objects, counts, strict=True):
         if count - explained.get(id(part), 0) > UNREFERENCED and id(part) not in held:
             held |= parts_of(part)
     sharers: dict[int, list[Loan]] = {id_: [] for id_ in held}
-    for loan, own in zip(loans, ids):
+    for loan, own in zip(loans, ids, strict=True):
         for id_ in own:
             if id_ in sharers:
                 sharers[id_].append(loan)

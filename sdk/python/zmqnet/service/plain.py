@@ -31,7 +31,8 @@ def check_plain(value: object) -> None:
             try:
                 check_plain(item)
             except Mismatch as mismatch:
-                raise mismatch.at(f"[{name!r}]")
+                mismatch.at(f"[{name!r}]")
+                raise
 
 
 def changed_text(value: Json, old: bytes | None) -> bytes | None:
@@ -46,8 +47,9 @@ def parts_of(value: Json) -> dict[int, Json]:
     parts, pending = {id(value): value}, [value]
     for part in pending:
         for item in part.values() if type(part) is dict else part:
-            if type(item) in CONTAINERS and id(item) not in parts:
-                if type(item) is not tuple or not CONTAINERS.isdisjoint(map(type, item)):
-                    parts[id(item)] = item
-                    pending.append(item)
+            if type(item) not in CONTAINERS or id(item) in parts:
+                continue
+            if type(item) is not tuple or not CONTAINERS.isdisjoint(map(type, item)):
+                parts[id(item)] = item
+                pending.append(item)
     return parts

@@ -43,7 +43,7 @@ def release(sources: list[str]) -> typing.Any:
     scope: dict[str, typing.Any] = {"kept": [], "heap_mib": heap_mib}
     for version, source in enumerate(sources, 2):
         body = textwrap.indent("orders = data.table('orders')\n" + textwrap.dedent(source), " ")
-        exec(f"def to_{version}(data):\n{body}", scope)
+        exec(f"def to_{version}(data):\n{body}", scope)  # noqa: S102 (the test sends source code)
         setattr(Shop, f"to_{version}", zmqnet.migration(version)(scope[f"to_{version}"]))
     return Shop
 

@@ -22,7 +22,7 @@ static bool leads_to(const struct zn_envelopes *all, uint32_t number, uint32_t c
 
 TEST(an_unanswered_envelope_outlives_a_wrap_of_the_numbers)
 {
-    struct zn_envelopes all = {0};
+    struct zn_envelopes all = {};
     uint32_t slow = put(&all, 1);
     all.last_number = (1u << ZN_ENVELOPE_BITS) - 1000;
     for (uint32_t client = 2; client < 200'000; client++) {
@@ -38,7 +38,7 @@ TEST(an_unanswered_envelope_outlives_a_wrap_of_the_numbers)
 
 TEST(messages_without_answers_take_bounded_memory)
 {
-    struct zn_envelopes all = {0};
+    struct zn_envelopes all = {};
     uint32_t first = put(&all, 0);
     uint32_t recent = 0;
     for (uint32_t client = 1; client < 400'000; client++) {
@@ -46,7 +46,7 @@ TEST(messages_without_answers_take_bounded_memory)
         if (client == 300'000)
             recent = number;
     }
-    assert_true(zn_envelopes_memory(&all) <= 2 * ZN_ENVELOPES_BYTES);
+    assert_true(zn_envelopes_memory(&all) <= 2 * (size_t)ZN_ENVELOPES_BYTES);
     assert_null(zn_envelopes_get(&all, first, &(size_t){0}));
     assert_true(leads_to(&all, recent, 300'000));
     zn_envelopes_free(&all);

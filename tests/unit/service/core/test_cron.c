@@ -30,7 +30,9 @@ static bool offset_at(int64_t time_s, int32_t *offset_s, void *arg)
 {
     struct zone *zone = arg;
     *offset_s = offset_of(zone, time_s);
-    return zone->failing_call == 0 || --zone->failing_call > 0;
+    if (zone->failing_call == 0)
+        return true;
+    return --zone->failing_call > 0;
 }
 
 static uint64_t us_of(int64_t time_s) { return (uint64_t)time_s * ZN_SECOND; }
@@ -90,7 +92,7 @@ static struct zn_rand generator;
 
 static int draw(int low, int high)
 {
-    return low + (int)zn_rand_below(&generator, (uint64_t)(high - low + 1));
+    return low + (int)zn_rand_below(&generator, (uint64_t)(high - low) + 1);
 }
 
 #define WRITE(job, ...)                                                                            \
@@ -110,15 +112,22 @@ static void write_value(struct job *job, int field, int value)
     WRITE(job, "%s", name);
 }
 
+enum term { STAR, RANGE, VALUE };
+
+static enum term draw_term(void)
+{
+    if (draw(0, 3) == 0)
+        return STAR;
+    return draw(0, 1) ? VALUE : RANGE;
+}
+
 /* Prefers the values around `near`, so that the job is due when the clocks change. */
 static void draw_field(struct job *job, int field, int near)
 {
     static const int lows[] = {0, 0, 1, 1, 0}, highs[] = {59, 23, 31, 12, 7};
     const int low = lows[field], high = highs[field], n = high - low + 1;
     for (int i = 0, terms_n = draw(1, 3); i < terms_n; i++) {
-        enum { STAR, RANGE, VALUE } kind = draw(0, 3) == 0 ? STAR : RANGE;
-        if (kind == RANGE && draw(0, 1))
-            kind = VALUE;
+        const enum term kind = draw_term();
         int first = kind == STAR ? low : low + (near - low + n + draw(-1, 1)) % n;
         int last = kind == STAR ? high : first;
         int step = kind != VALUE && draw(0, 1) ? draw(1, n + 1) : 1;
@@ -156,7 +165,7 @@ static struct zone draw_zone(void)
     int64_t day_s = midnight_s(draw(1971, 2110), draw(1, 12), draw(0, 1) ? 1 : draw(1, 31));
     zone.from_s =
         day_s - zone.offset_s + (draw(0, 2) == 0 ? 0 : 1800 * draw(0, 47) + 60 * draw(0, 1));
-    zone.until_s = zone.from_s + DAY_S + 1800 * draw(0, 12);
+    zone.until_s = zone.from_s + DAY_S + HOUR_S / 2 * draw(0, 12);
     return zone;
 }
 
@@ -184,7 +193,7 @@ TEST(random_jobs_run_when_the_daemon_would_run_them)
         zn_rand_seed(&generator, seed);
         const struct zone zone = draw_zone();
         const struct job job =
-            draw_job(zone.from_s + zone.offset_s + zone.shift_s / 2 * draw(0, 2));
+            draw_job(zone.from_s + zone.offset_s + (int64_t)zone.shift_s / 2 * draw(0, 2));
         const int64_t start_s = zone.from_s - 5 * HOUR_S, end_s = zone.until_s + 5 * HOUR_S;
         int64_t handled_min = (start_s + zone.offset_s) / 60, previous_s = start_s;
         for (int64_t time_s = start_s + 60; time_s < end_s; time_s += 60) {
