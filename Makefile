@@ -24,7 +24,7 @@ absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 link_extension = ln -sf "$(call absolute,$(BUILD))/$(EXTENSION)" sdk/python/zmqnet/
 
 .PHONY: all built with-tests release demo demo-kv demo-shards test check bench sim soak sim-cores sim-mutants faults fuzz model analyse cov \
-        platforms tidy format docs wheel npm dist deb image record record-release install clean help bootstrap
+        platforms tidy lint format docs wheel npm dist deb image record record-release install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
 	@$(NINJA) -C $(BUILD) $(NINJAFLAGS)
@@ -53,8 +53,8 @@ test: bootstrap  ## the quick tests; ONLY=unit selects a step, ONLY=backup a sub
 	@$(MAKE) --no-print-directory with-tests
 	@scripts/check/test --build $(BUILD) $(ONLY)
 
-check: bootstrap  ## all tests with -Werror, tidy, model, mutants and sanitizers, as CI runs them; ONLY=asan selects
-	@scripts/bootstrap tidy deploy
+check: bootstrap  ## all tests with -Werror, tidy, lint, model, mutants and sanitizers, as CI runs them; ONLY=asan selects
+	@scripts/bootstrap tidy lint deploy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true
 	@scripts/check/test --build $(BUILD) --check $(ONLY)
@@ -108,6 +108,11 @@ cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests
 tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, plain code, formatting; lists size outliers
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --build $(BUILD)
+
+lint: bootstrap  ## clang-tidy, ruff, ESLint, mypy and tsc on the files that 0.5.0 lacks; ONLY=PATH selects
+	@scripts/bootstrap tidy lint
+	@$(MAKE) --no-print-directory with-tests
+	@scripts/check/lint --build $(BUILD) $(ONLY)
 
 format:  ## format all C, Python and JavaScript, and the web pages
 	@scripts/bootstrap tidy

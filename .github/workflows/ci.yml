@@ -6,7 +6,7 @@ jobs:
       fail-fast: false
       matrix:
         # The steps of scripts/check/test, and the other compilers.
-        step: [unit, sim, process, deploy, tidy, model, mutants, asan, tsan, compilers]
+        step: [unit, sim, process, deploy, tidy, lint, model, mutants, asan, tsan, compilers]
     name: ${{ matrix.step }}
     runs-on: ubuntu-latest
     container: debian:12
