@@ -34,7 +34,6 @@ struct sim_host;
     X(CALLS, AVAILABILITY, ALWAYS, 5, "calls succeed")                                             \
     X(CONNECTIONS, DELIVERY, IF_VIOLATED, 5, "connections last")                                   \
     X(VIEWS, WATCH, ALWAYS, 5, "a watcher of a range learns of a change")                          \
-    X(TASK_ONCE, WORK, ALWAYS, 5, "a finished task does not run again")                            \
     X(CLEAN_STOP, WORK, ALWAYS, 5, "a stop loses no attempt")                                      \
     X(COSTS, AMPLIFICATION, ALWAYS, 15, "a steady load is cheap")                                  \
     X(ENTRIES, AMPLIFICATION, ALWAYS, 0, "an append becomes about one entry")                      \
@@ -58,7 +57,7 @@ struct sim_host;
 
 #define SIM_OFF(clause) (UINT64_C(1) << SIM_CLAUSE_##clause)
 /* The clauses that hold only in a calm cluster. */
-#define SIM_OFF_CALM (SIM_OFF(CALLS) | SIM_OFF(CONNECTIONS) | SIM_OFF(VIEWS) | SIM_OFF(TASK_ONCE))
+#define SIM_OFF_CALM (SIM_OFF(CALLS) | SIM_OFF(CONNECTIONS) | SIM_OFF(VIEWS))
 #define SIM_OFF_FAULTY (SIM_OFF_CALM | SIM_OFF(WAITS) | SIM_OFF(BACKUPS) | SIM_OFF(STALLS))
 #define SIM_OFF_EXITS (SIM_OFF(NO_EXIT) | SIM_OFF(NO_DAMAGE_EXIT) | SIM_OFF(NO_UNLISTED_EXIT))
 

@@ -1,15 +1,24 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Timers, tasks, a periodic command and idempotency keys, for plans with `core`. The program of
- * transactions.h then uses the service core, and some of its transactions also add or cancel work.
+ * Timers, tasks, a periodic command and idempotency keys, for plans with `core`. The program then
+ * uses the service core, and some of its transactions also add or cancel work. Three models, which
+ * are built from the documented rules, check each execution by the core and each step of a
+ * scheduler. They are in work/, where each file calls only files further down:
  *
- * The program stores what it expects of the core in records of its own, one for each timer, task
- * and key. These records commit, roll back and are restored together with the core's records, so
- * each execution can be judged by the state that it sees, at any leader.
+ *   work/commands.c  the commands that set timers and add tasks
+ *   work/callers.c   the calls of clients and of an operator, and the check of liveness
+ *   work/tasks.c     the functions of the tasks
+ *   work/attempts.c  the model of a scheduler
+ *   work/keys.c      calls with idempotency keys, and the model of those keys
+ *   work/requests.c  an operator's requests, and what they must change
+ *   work/rules.c     the model of timers and tasks
+ *   work/stops.c     a stop loses no attempt
+ *   work/items.c     the data that all of these share
  */
 #ifndef ZN_SIM_WORK_H
 #define ZN_SIM_WORK_H
 
+#include "service/core/core.h"
 #include "sim/world.h"
 
 #define SIM_WORK_BYTES_MAX (32u << 10) /* of all records of this file and of the core */
@@ -30,7 +39,7 @@ void *sim_work_main(void *host);
 /* Sometimes sets or cancels timers, or enqueues tasks, in the transaction of an append. */
 void sim_work_add_some(struct sim_host_log *log, const struct zmqnet_request *request,
                        zmqnet_txn *txn);
-/* Executes a timer or a call with a key, and sets *code. Returns false for any other request. */
+/* Executes a timer or a call of work/, and sets *code. Returns false for any other request. */
 bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,
                       zmqnet_txn *txn, const void **reply, size_t *reply_bytes, int *code);
 /* Compares the core's items with the program's records. Call this after each change of a store. */
@@ -39,15 +48,12 @@ void sim_work_check_records(const struct sim_host_log *log, zmqnet_txn *txn);
 /* ---- for whitebox/ ---- */
 
 /* These two surround each execution by the core, including those that the program does not see. */
-void sim_work_before_execution(const struct sim_host_log *log, const struct zmqnet_request *request,
-                               const zmqnet_txn *txn);
-void sim_work_after_execution(const struct sim_host_log *log, const zmqnet_txn *txn, int code,
-                              const void *reply, size_t reply_bytes);
+void sim_work_before_execution(const struct zn_core *core, const struct zmqnet_request *request,
+                               zmqnet_txn *txn);
+void sim_work_after_execution(const struct sim_host_log *log, int code, struct zn_slice reply);
 /* The core has refused a request for now, perhaps without calling the program. Memory can still
  * run out for the entry of that refusal, which aborts the request. */
 void sim_work_postponed(const struct sim_host_log *log, const struct zmqnet_request *request);
-/* The core has counted an attempt of this term as lost. */
-void sim_work_check_loss(const struct sim_host_log *log, uint64_t term);
 
 /* ---- anywhere ---- */
 

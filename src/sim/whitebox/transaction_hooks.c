@@ -14,7 +14,6 @@ SIM_WRAP(zn_round_execute);
 SIM_WRAP(zn_txn_abort_for_memory);
 SIM_WRAP(zn_task_pool_open);
 SIM_WRAP(zn_core_execute);
-SIM_WRAP(zn_work_recover);
 SIM_WRAP(zn_records_load);
 SIM_WRAP(zn_read_set_seal);
 SIM_WRAP(zn_read_set_is_current);
@@ -77,24 +76,16 @@ int __wrap_zn_core_execute(struct zn_core *core, const struct zmqnet_request *re
                            zmqnet_txn *txn, const void **reply, size_t *reply_bytes)
 {
     const struct sim_host_log *log = core->release.arg;
-    sim_work_before_execution(log, request, txn);
+    sim_work_before_execution(core, request, txn);
     if (request->authority != ZMQNET_AUTHORITY_ORDINARY)
         sim_memory_set_scarce(true);
     int code = __real_zn_core_execute(core, request, txn, reply, reply_bytes);
-    sim_work_after_execution(log, txn, code, *reply, *reply_bytes);
+    sim_work_after_execution(log, code, (struct zn_slice){*reply, *reply_bytes});
     if (code == ZMQNET_CODE_NOT_YET)
         sim_work_postponed(log, request);
     if (txn->publication)
         sim_rollouts_check_publication(log);
     return code;
-}
-
-void __wrap_zn_work_recover(struct zn_work *work, struct zn_item *item)
-{
-    uint64_t losses = item->losses;
-    __real_zn_work_recover(work, item);
-    if (item->losses > losses)
-        sim_work_check_loss(work->release->arg, item->term);
 }
 
 /* ---- snapshots ---- */

@@ -11,6 +11,7 @@
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
  *   transaction_hooks.c checks aborts for lack of memory, and the read sets of blocking queries
+ *   scheduler_hooks.c shows the model of a scheduler each of its steps and orders
  *   space_hooks.c    the disk budget leaves space for a snapshot of each state
  *   backup_hooks.c   a power loss at any step of a rotation leaves enough scheduled backups
  *   storage_hooks.c  data that the library considers durable is on the device
