@@ -5,7 +5,6 @@ import functools
 import json
 import os
 import pathlib
-import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / os.environ.get("ZN_BUILD", os.environ.get("BUILD", "build"))
@@ -25,9 +24,7 @@ DEADLINE_SCALE = SCALE if STRICT else max(SCALE, 4)
 @functools.cache
 def option(name):
     """The value of one of Meson's options in the build directory."""
-    options = subprocess.run(
-        ["meson", "introspect", BUILD, "--buildoptions"], stdout=subprocess.PIPE, check=True
-    ).stdout
+    options = (BUILD / "meson-info/intro-buildoptions.json").read_text()
     return {o["name"]: o["value"] for o in json.loads(options)}[name]
 
 

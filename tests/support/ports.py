@@ -38,7 +38,8 @@ def take(count, above=()):
         fcntl.flock(f, fcntl.LOCK_EX)
         f.seek(0)
         taken = {int(port): int(pid) for port, pid in (line.split() for line in f)}
-        taken = {port: pid for port, pid in taken.items() if _alive(pid)}
+        living = set(filter(_alive, set(taken.values())))
+        taken = {port: pid for port, pid in taken.items() if pid in living}
         ours = []
         while len(ours) < count:
             port = _random.randrange(FIRST, LAST - max(above, default=0))

@@ -2,7 +2,6 @@
 """Processes that run beside a test (Proc), and commands that run to completion (run)."""
 
 import contextlib
-import ctypes
 import dataclasses
 import glob
 import json
@@ -10,6 +9,7 @@ import os
 import pathlib
 import re
 import resource
+import shutil
 import signal
 import subprocess
 import threading
@@ -18,8 +18,9 @@ import time
 from support import env
 from support.wait import wait_until
 
-_libc = ctypes.CDLL(None)
-_PR_SET_PDEATHSIG = 1
+# The child dies with the tests, however these end. A preexec_fn could ask for that too, but then
+# Popen would fork the large process of pytest, which takes ten times as long.
+_DIES_WITH_PARENT = [shutil.which("setpriv") or "setpriv", "--pdeathsig", "KILL", "--"]
 SHOWN_LINES = 100  # kept of the output, the last lines
 _CRASH = re.compile(r"(Address|Leak|Thread)Sanitizer|runtime error:|Assertion .* failed")
 
@@ -51,15 +52,9 @@ class Lines:
         return "\n".join(self._lines)
 
 
-def _child(limits):
-    """In the child before exec: the child dies with the tests, however these end."""
-
-    def prepare():
-        _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-        for what, value in limits:
-            resource.setrlimit(what, (value, value))
-
-    return prepare
+def _set_limits(limits):
+    for what, value in limits:
+        resource.setrlimit(what, (value, value))
 
 
 class Proc(contextlib.AbstractContextManager):
@@ -69,14 +64,14 @@ class Proc(contextlib.AbstractContextManager):
         self.argv = [str(arg) for arg in argv]
         self.started = time.monotonic()
         self._popen = subprocess.Popen(
-            self.argv,
+            _DIES_WITH_PARENT + self.argv,
             cwd=cwd,
             env=env.clean(extra_env),
             stdin=subprocess.PIPE,
             stdout=stdout,
             stderr=subprocess.PIPE,
             start_new_session=True,
-            preexec_fn=_child(limits),
+            preexec_fn=(lambda: _set_limits(limits)) if limits else None,
         )
         self.pid = self._popen.pid
         self.out = Lines(self._popen.stdout) if self._popen.stdout else None

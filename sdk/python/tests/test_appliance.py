@@ -26,7 +26,7 @@ from support.browser import Browser
 from support.mesh import Mesh
 from support.netns import NETWORK, NetnsMesh
 from support.pages import Reader, edited
-from support.wait import wait_until
+from support.wait import repeat_until, wait_until
 from support.web import Answer
 
 pytestmark = python.unsanitized
@@ -482,7 +482,7 @@ def fill_the_store(customer, sole):
     users.padding = "x" * 180
     sole.reports("store_full")
     products = (f"{n:0200}" for n in itertools.count())
-    wait_until(
+    repeat_until(
         lambda: sole.as_admin("POST", "set-licence", {"product": next(products), "seats": 1}).code
         == 503,
         PATIENCE_S,

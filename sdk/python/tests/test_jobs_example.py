@@ -18,7 +18,7 @@ from support import env, python
 from support.mesh import Mesh
 from support.pages import Reader, edited
 from support.services import ENVIRONMENT, Services
-from support.wait import wait_until
+from support.wait import repeat_until, wait_until
 
 zmqnet = python.import_package()
 pytestmark = python.unsanitized
@@ -365,7 +365,7 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
             call("claim_all")
             return condition() or threading.Event().wait(Load.PAUSE_SECONDS)
 
-        wait_until(turn, 120, what)
+        repeat_until(turn, 120, what)
 
     def kill_the_leader():
         """During a task, which must then succeed at a later leader."""

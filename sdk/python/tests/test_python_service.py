@@ -14,7 +14,7 @@ from support.disks import file_system, full, nearly_full
 from support.log import Log, texts
 from support.mesh import Mesh
 from support.proc import zmqnet
-from support.wait import holds_for, wait_until
+from support.wait import holds_for, repeat_until, wait_until
 from support.web import Web
 
 pytestmark = [python.unsanitized, pytest.mark.limit(90)]
@@ -356,7 +356,7 @@ def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again(shortage
         program = Program(mesh, V1, "data_dir='disk/shop'")
         assert add(1) == "1"
         with shortage(disk):
-            wait_until(is_stuck, 30, "a command is not committed, and the replica says why")
+            repeat_until(is_stuck, 30, "a command is not committed, and the replica says why")
         assert add(key) == str(key) and add(key + 1) == str(key + 1)
 
         program.proc.kill()

@@ -258,7 +258,7 @@ def one_probe_sequence():
     [
         (set[int], COLLIDING),
         (set[int], one_probe_sequence()),
-        (dict[int, int], dict.fromkeys(COLLIDING, 0)),
+        (dict[int, int], dict.fromkeys(map(str, COLLIDING), 0)),
         (frozenset[tuple[int, str]], [(n, "") for n in COLLIDING]),
         (set[decimal.Decimal], list(map(str, COLLIDING))),
         (set[uuid.UUID], [str(uuid.UUID(int=n)) for n in COLLIDING]),

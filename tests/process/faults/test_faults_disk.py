@@ -10,7 +10,7 @@ import pytest
 from support import build, env
 from support.disks import SICK, file_system, frozen, full
 from support.log import Log, Tally, texts
-from support.wait import wait_until
+from support.wait import repeat_until, wait_until
 
 
 @pytest.mark.needs("loop devices")
@@ -164,7 +164,7 @@ def test_a_leader_with_a_failing_disk_transfers_leadership(sick):
             return leader() not in ("", first)
 
         with SICK[sick](disks[first]):
-            wait_until(another_leads, 20, "a replica whose disk works leads")
+            repeat_until(another_leads, 20, "a replica whose disk works leads")
             wait_until(
                 lambda: " log.disk_error " in log.procs[first].err.text(),
                 20,

@@ -10,7 +10,7 @@ import pytest
 from support import env, kv, machine, proc
 from support.disks import flip
 from support.shards import LOG, ShardedMesh, holders, shard_of
-from support.wait import holds_for, wait_until
+from support.wait import holds_for, repeat_until, wait_until
 
 KEYS = [f"key{i}" for i in range(48)]
 
@@ -207,10 +207,10 @@ def test_shards_move_as_machines_come_and_go_and_no_call_fails():
             mesh.list(*mesh.names)
             mesh.run(*mesh.names[3:])
             mesh.reload()
-            wait_until(has_moved, 120, "the shards are on six machines")
+            repeat_until(has_moved, 120, "the shards are on six machines")
             mesh.list("alpha", "delta", "echo", "foxtrot")
             mesh.reload()
-            wait_until(has_moved, 120, "the shards have left two machines")
+            repeat_until(has_moved, 120, "the shards have left two machines")
         mesh.settle()
         assert read(mesh) == {str(rounds)}
 
