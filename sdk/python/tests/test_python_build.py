@@ -41,12 +41,14 @@ def test_the_versions_agree():
 
 
 def build_wheel(directory):
-    """With the pinned meson-python of the tests, so that no package index is needed."""
+    """With the pinned meson-python of the tests, so that no package index is needed. The
+    compiler does not optimise, because that would take minutes and change no file name."""
     path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     subprocess.run(
         [sys.executable, "-m", "pip", "wheel", "--no-index", "--no-deps", "--no-build-isolation"]
         + [
             f"--config-settings=build-dir={directory / 'build'}",
+            "--config-settings=setup-args=-Doptimization=0",
             "--wheel-dir",
             directory,
             env.ROOT,
