@@ -81,6 +81,7 @@ struct sim_host;
       SIM_OFF(NO_UNLISTED_EXIT))                                                                   \
     X(LOST_FILES, EVENT, "the host has lost files, and has not repaired them", SIM_OFF(FILES))     \
     X(LIVE_DAMAGE, EVENT, "a file is damaged under a running process", SIM_OFF(NO_DAMAGE_EXIT))    \
+    X(UNREADABLE, EVENT, "the only machine cannot read a file", SIM_OFF(NO_EXIT))                  \
     X(OMITTED_DAMAGE, EVENT, "a file is damaged while a log is not open", SIM_OFF_EXITS)           \
     X(OLD_LOG, EVENT, "the host has a log from before a restore",                                  \
       SIM_OFF_EXITS | SIM_OFF(LOG_ID) | SIM_OFF(FENCING) | SIM_OFF(APPLIED_TIME))                  \

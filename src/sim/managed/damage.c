@@ -70,11 +70,29 @@ static void destroy_log(struct sim_host *host, unsigned log)
     }
 }
 
-/* docs/guides/corruption.md: a replica gives an unreadable file up only if others have a leader. */
-static void repair_disk(struct sim_host *host)
+static bool has_unreadable_file(const struct sim_host *host)
 {
+    for (const struct sim_inode *inode = host->machine->disk->inodes; inode; inode = inode->next)
+        if (inode->is_unreadable)
+            return true;
+    return false;
+}
+
+/* docs/guides/corruption.md: a replica gives an unreadable file up only if others have a leader.
+ * The only machine may therefore refuse to start until its disk is repaired. */
+static void start_and_repair_disk(struct sim_host *host)
+{
+    sim_service_start(host);
+    if (!has_unreadable_file(host))
+        return;
+    sim_excuse(SIM_REASON_UNREADABLE, host, SIM_UNTIL_ENDED);
+    sim_sleep(NOTICED_US);
+    sim_service_kill(host);
+    sim_note(SIM_STORY, host->name, "can read its files again");
     for (struct sim_inode *inode = host->machine->disk->inodes; inode; inode = inode->next)
         inode->is_unreadable = false;
+    sim_excuse_end(SIM_REASON_UNREADABLE, host);
+    sim_service_start(host);
 }
 
 /* ---- what must follow ---- */
@@ -139,7 +157,6 @@ static bool needs_recovery(struct sim_host *host, uint64_t damaged_us)
     struct sim_operation health = {.kind = SIM_OPERATION_HEALTH};
     site->is_probed = true;
     sim_sleep(NOTICED_US);
-    repair_disk(host);
     const struct sim_wait wait = sim_wait_for(host);
     while (!has_appended_since(host, damaged_us) &&
            (sim_operation_try(&health, host) != 0 || !health.needs_recovery))
@@ -232,9 +249,16 @@ void sim_managed_lose_disk(struct sim_host *host, bool may_create)
     struct sim_site *site = sim_site_of(host);
     sim_managed_grow_to(3);
     sim_service_kill(host);
-    sim_deploy_empty_disk(host);
+    if (sim_fleet_has_log() && sim_host_has_state(host) && sim_one_in(3)) {
+        /* Its logs have other members, which must keep it from creating a cluster. */
+        sim_note(SIM_STORY, host->name, "loses " ZN_MACHINE_FILE " and its copy");
+        for (size_t i = 0; i < SIM_COUNT(own_files); i++)
+            unlink_durably(find(host, SIM_MACHINE_DIR), own_files[i]);
+    } else {
+        sim_deploy_empty_disk(host);
+        site->creates &= may_create;
+    }
     sim_managed_unlist(host);
-    site->creates &= may_create;
     site->is_joining = true; /* if it still has its token, which it has used */
     site->is_probed = true;
     sim_excuse(SIM_REASON_WRONG_START, host, SIM_UNTIL_ENDED);
@@ -242,7 +266,7 @@ void sim_managed_lose_disk(struct sim_host *host, bool may_create)
     sim_service_start(host);
     sim_sleep(NOTICED_US);
     if (site->append.begun_us >= lost_us || site->broadcast.begun_us >= lost_us)
-        SIM_FAIL(ONE_LOG, host, "has lost its disk, but acknowledges a call");
+        SIM_FAIL(ONE_LOG, host, "has lost its key, but acknowledges a call");
     sim_managed_write_off(host);
     sim_excuse_end(SIM_REASON_WRONG_START, host);
 }
@@ -275,9 +299,10 @@ static void damage_alone(struct sim_host *host)
         sim_nemesis_resume();
     }
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
+    const uint64_t damaged_us = sim_now_us();
     sim_managed_aim_fault(host);
-    sim_service_start(host);
-    if (needs_recovery(host, sim_now_us()))
+    start_and_repair_disk(host);
+    if (needs_recovery(host, damaged_us))
         sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .backup = &backup});
     sim_managed_settle();
     await_own_files(host);

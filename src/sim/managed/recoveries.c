@@ -14,6 +14,7 @@
 #include "sim/managed/recipes.h"
 #include "sim/managed/thief.h"
 #include "sim/nemesis.h"
+#include "sim/recipes/disks.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
 
@@ -214,11 +215,12 @@ static uint32_t continue_alone(struct sim_recovery_terms terms)
     return dropped;
 }
 
-static void check_refusal(struct sim_host *host, const char *why)
+/* `backup` is a path, or NULL. */
+static void check_refusal(struct sim_host *host, const char *backup, const char *why)
 {
+    struct sim_operation op = {.kind = SIM_OPERATION_RECOVER, .path = backup};
     uint64_t epoch = sim_documents_at(host).epoch;
-    if (sim_operation_try(&(struct sim_operation){.kind = SIM_OPERATION_RECOVER}, host) == 0 ||
-        sim_documents_at(host).epoch != epoch)
+    if (sim_operation_try(&op, host) == 0 || sim_documents_at(host).epoch != epoch)
         SIM_FAIL(CLUSTER, host, "recovers although %s", why);
 }
 
@@ -234,7 +236,7 @@ static void bring_back(uint32_t dropped)
         sim_service_start(host);
         sim_managed_await_fence(host);
         if (sim_one_in(4))
-            check_refusal(host, "it is fenced");
+            check_refusal(host, NULL, "it is fenced");
     }
 }
 
@@ -331,11 +333,24 @@ static uint32_t recover_around_join(struct sim_host *host)
 
 /* ---- the recipe ---- */
 
+/* The cluster must continue as if nobody had tried. */
+static void try_corrupt_backup(struct sim_host *host)
+{
+    const struct sim_backup backup = sim_managed_back_up(host, false);
+    struct sim_link file = {.inode = sim_disk_find(host->machine->disk, backup.path)};
+    stpcpy(file.name, strrchr(backup.path, '/') + 1);
+    sim_disks_corrupt_file(host, "/data", &file, sim_one_in(2));
+    check_refusal(host, backup.path, "its backup is corrupt");
+    sim_managed_settle();
+}
+
 static uint32_t recover_once(struct sim_host *host, enum sim_recovery how)
 {
     struct sim_backup backup;
     struct sim_recovery_terms terms = {.survivor = host};
     if (how == SIM_RECOVERY_FROM_BACKUP) {
+        if (sim_one_in(3))
+            try_corrupt_backup(host);
         backup = sim_managed_back_up(host, sim_one_in(2));
         terms.backup = &backup;
     }
@@ -360,7 +375,7 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
         host = sim_fleet_any_member(NULL);
     if (sim_fleet_count_served_logs(host) == sim_world.plan->logs && sim_one_in(6)) {
         sim_managed_await_calm();
-        check_refusal(host, "every log has a leader");
+        check_refusal(host, NULL, "every log has a leader");
         sim_nemesis_resume();
     }
     struct sim_stolen_key key = {0};
