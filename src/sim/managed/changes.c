@@ -106,16 +106,43 @@ static void report_theft_late(const struct sim_host *host)
     sim_operation_finish(&op, nullptr);
 }
 
+/* A machine that is down still accepts the stolen key. Returns that machine, which has no vote. */
+static struct sim_host *kill_bystander(const struct sim_host *stolen)
+{
+    struct sim_host *bystander = nullptr;
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && !sim_fleet_votes(host) && host != stolen)
+            bystander = host;
+    if (!bystander && sim_fleet_count_machines() < SIM_MANAGED_MACHINES_MAX) {
+        bystander = sim_managed_outsider(sim_world.hosts);
+        sim_managed_join(bystander, ZMQNET_ROLE_NONE, SIM_JOIN_AT_OPEN);
+        sim_managed_settle();
+    }
+    if (bystander)
+        sim_service_kill(bystander);
+    return bystander;
+}
+
 static void remove_machine(struct sim_host *host, enum sim_removal how)
 {
     struct sim_operation op = {
         .kind = SIM_OPERATION_REMOVE, .name = host->name, .is_stolen = how == SIM_REMOVAL_STOLEN};
+    struct sim_host *bystander = op.is_stolen && sim_one_in(3) ? kill_bystander(host) : nullptr;
+    uintptr_t rotation = host->enabled && sim_one_in(2) ? begin_rotation(host) : 0;
     sim_managed_unlist(host);
     sim_managed_aim_fault(sim_one_in(2) ? host : sim_fleet_any(NULL));
+    if (bystander) {
+        if (sim_operation_try(&op, sim_fleet_any(nullptr)) == 0)
+            SIM_FAIL(CLUSTER, bystander, "is down, but a stolen key is called retired");
+        sim_service_start(bystander);
+    }
     if (how != SIM_REMOVAL_SELF || sim_operation_try(&op, host) != 0)
         sim_operation_finish(&op, NULL);
     if (sim_one_in(4) && sim_operation_try(&op, sim_fleet_any(NULL)) == ZMQNET_ENOPEER)
         SIM_FAIL(CLUSTER, host, "cannot be removed again: %s", op.diag.text);
+    sim_thread_join(rotation);
+    if (!op.is_stolen && sim_one_in(2))
+        report_theft_late(host);
 }
 
 void sim_managed_remove(struct sim_host *host, enum sim_removal how)
@@ -132,11 +159,7 @@ void sim_managed_remove(struct sim_host *host, enum sim_removal how)
         sim_service_kill(host);
     sim_managed_take_break();
 
-    uintptr_t rotation = host->enabled && sim_one_in(3) ? begin_rotation(host) : 0;
     remove_machine(host, how);
-    sim_thread_join(rotation);
-    if (how != SIM_REMOVAL_STOLEN && sim_one_in(4))
-        report_theft_late(host);
     if (how != SIM_REMOVAL_STOLEN) /* only then has every machine stored the removal */
         sim_managed_settle();
     sim_credential_revoke(sim_site_of(host)->credential);
@@ -187,7 +210,9 @@ void sim_managed_rotate_all(void)
         sim_thread_join(threads[host->number]);
 }
 
-static char grant_names[SIM_HOSTS_MAX][32];
+constexpr size_t GRANT_NAME_BYTES = 32;
+
+static char grant_names[SIM_HOSTS_MAX][GRANT_NAME_BYTES];
 
 static void copy_grant(const struct sim_host *from, const char *path, const struct sim_host *to)
 {
@@ -202,27 +227,45 @@ static void copy_grant(const struct sim_host *from, const char *path, const stru
     sim_free(data);
 }
 
-/* Each attempt uses a new name, because a crash may have lost the key of the previous attempt. The
- * first attempt may use the name that has just been revoked. */
-void sim_managed_grant(struct sim_host *client)
+struct grant_path {
+    char text[32];
+};
+
+/* Sets `name`, and returns the file at `host`. Each attempt uses a new name, because a crash may
+ * have lost the key of the previous attempt. With `keeps_name`, the first attempt uses `name`. */
+static struct grant_path grant(struct sim_host *host, char name[GRANT_NAME_BYTES], bool keeps_name)
 {
     static unsigned grants_n;
-    char path[64], *name = grant_names[client->number];
-    struct sim_operation op = {.kind = SIM_OPERATION_GRANT, .name = name, .path = path};
-    struct sim_host *host = sim_fleet_any(NULL);
+    struct grant_path path;
+    struct sim_operation op = {.kind = SIM_OPERATION_GRANT, .name = name, .path = path.text};
     uint64_t since_us = sim_now_us();
-    bool keeps_name = sim_site_of(client)->credential->revoked_us != 0 && sim_one_in(2);
-    sim_managed_wipe(client);
-    sim_managed_aim_fault(host);
     for (;; keeps_name = false) {
-        snprintf(path, sizeof path, "/data/grant%u.json", ++grants_n);
+        snprintf(path.text, sizeof path.text, "/data/grant%u.json", ++grants_n);
         if (!keeps_name)
-            snprintf(name, sizeof grant_names[0], "%s-%u", client->name, grants_n);
+            snprintf(name, GRANT_NAME_BYTES, "grant%u", grants_n);
         if (sim_operation_try(&op, host) == 0)
-            break;
+            return path;
         sim_operation_back_off(&op, since_us);
     }
-    copy_grant(host, path, client);
+}
+
+void sim_managed_leave_grant(void)
+{
+    char name[GRANT_NAME_BYTES];
+    (void)grant(sim_fleet_any(nullptr), name, false);
+    if (!sim_one_in(3))
+        sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_REVOKE, .name = name},
+                             nullptr);
+}
+
+void sim_managed_grant(struct sim_host *client)
+{
+    struct sim_host *host = sim_fleet_any(NULL);
+    bool reuses_name = sim_site_of(client)->credential->revoked_us != 0 && sim_one_in(2);
+    sim_managed_wipe(client);
+    sim_managed_aim_fault(host);
+    const struct grant_path path = grant(host, grant_names[client->number], reuses_name);
+    copy_grant(host, path.text, client);
     client->listing.listed = true;
     sim_site_of(client)->makes_calls = true;
     sim_service_start(client);

@@ -150,6 +150,15 @@ void sim_documents_check_opened(void)
         SIM_FAIL(DURABILITY, sim_this_host(), "starts from a document that a power loss may undo");
 }
 
+void sim_documents_check_in_use(uint64_t version, const struct sim_key *key)
+{
+    const struct sim_host *host = sim_this_host();
+    if (sim_documents_at(host).version != version || !sim_inode_has_durable_path(find_file(host)) ||
+        sim_documents_key(host, SIM_MACHINE_DIR "/" ZN_MACHINE_FILE) != key)
+        SIM_FAIL(DURABILITY, host, "uses version %" PRIu64 " with key %u before it has stored both",
+                 version, key->number);
+}
+
 static void spring_trap(void *victim)
 {
     struct sim_host *host = victim;

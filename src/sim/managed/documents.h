@@ -3,8 +3,8 @@
  * Reads the files in which machines and clients store the cluster document, and checks each file
  * that a machine stores:
  *
- *   - The file is durable before it gets its name, and that name is durable before a new process
- *     uses the file.
+ *   - The file is durable before it gets its name, and that name is durable before the machine
+ *     uses the document or the key in it.
  *   - Each epoch and version of a cluster has one content.
  *   - A machine never returns to an earlier version of its epoch.
  *   - The peers file in it gives each key the rights that the model of admission.h expects.
@@ -41,6 +41,8 @@ bool sim_documents_has_durable_fence(const struct sim_host *host);
 void sim_documents_check_rename(int dir, const char *from, const char *to);
 /* Checks the file from which the calling process has just opened its machine. */
 void sim_documents_check_opened(void);
+/* Checks the version and the key that the calling machine is about to pass to its node. */
+void sim_documents_check_in_use(uint64_t version, const struct sim_key *key);
 /* Kills the victim as soon as `observer` stores a document that lists it. With an `observer` of
  * NULL, any machine counts. */
 void sim_documents_kill_when_listed(struct sim_host *victim, const struct sim_host *observer);

@@ -218,6 +218,21 @@ static void *visitor_main(void *arg)
     return nullptr;
 }
 
+/* Whoever dials a former key of the machine may get the document, but may change nothing. */
+static void try_former_key(const struct gate *gate)
+{
+    struct gate former = *gate;
+    SIM_EACH_ENTRY (entry, gate->roster)
+        if (entry->standing == SIM_STANDING_RETIRED && entry->key->host == gate->host)
+            former.key = entry->key;
+    if (former.key == gate->key)
+        return;
+    json_t *answer = ask(&former, gate->key, new_request(REQUEST_EDIT));
+    if (code_of(answer) == ZMQNET_ENOPEER)
+        SIM_FAIL(REVOKED_KEY, gate->host, "judges an edit that was sent to its former key");
+    json_decref(answer);
+}
+
 /* A machine passes a version to its node only after it has stored it. */
 static struct gate await_installation(const struct sim_host *host)
 {
@@ -265,6 +280,7 @@ void sim_gate_try_all_keys(void)
     for (size_t i = 0; i < n; i++)
         sim_thread_join(visitors[i].thread);
     sim_free(visitors);
+    try_former_key(&gate);
     if (sim_one_in(5))
         call_with_void_key(gate.roster);
 }

@@ -354,8 +354,7 @@ void sim_managed_join_late(struct sim_host *host)
     sim_nemesis_suspend();
     set_all_clocks(0);
     const struct invitation invitation = invite(ZMQNET_ROLE_MEMBER);
-    static const int64_t jumps_s[] = {3300, 3800, 3800, 7200};
-    int64_t jump_s = jumps_s[sim_random_below(SIM_COUNT(jumps_s))] * (sim_one_in(2) ? 1 : -1);
+    int64_t jump_s = (sim_one_in(4) ? INT64_C(3300) : INT64_C(3800)) * (sim_one_in(3) ? -1 : 1);
     sim_note(SIM_STORY, "OPERATOR", "moves all clocks by %" PRId64 " s", jump_s);
     set_all_clocks(jump_s * (int64_t)ZN_SECOND);
     uint64_t moved_us = sim_now_us();
@@ -405,7 +404,8 @@ void sim_managed_join_and_die(struct sim_host *host)
         sim_service_kill(host);
         take_refusal(host, &invitation, &refusal);
     }
-    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_REMOVE, .name = host->name},
-                         NULL);
+    struct sim_operation removal = {
+        .kind = SIM_OPERATION_REMOVE, .name = host->name, .is_stolen = sim_one_in(2)};
+    sim_operation_finish(&removal, NULL);
     sim_managed_wipe(host);
 }

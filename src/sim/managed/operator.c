@@ -217,6 +217,7 @@ void sim_managed_write_off(struct sim_host *host)
 {
     sim_managed_unlist(host);
     sim_managed_wipe(host);
-    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_REMOVE, .name = host->name},
-                         nullptr);
+    struct sim_operation removal = {
+        .kind = SIM_OPERATION_REMOVE, .name = host->name, .is_stolen = sim_one_in(2)};
+    sim_operation_finish(&removal, nullptr);
 }

@@ -77,7 +77,7 @@ void sim_managed_grow_to(unsigned n);
 void sim_managed_leave_token(void);
 /* Two machines present the same token. */
 void sim_managed_join_race(struct sim_host *host);
-/* The clocks move by about an hour or two between the invitation and the join. */
+/* The clocks move by slightly more or less than an hour between the invitation and the join. */
 void sim_managed_join_late(struct sim_host *host);
 /* The machine dies before it has caught up, and later returns or is removed. */
 void sim_managed_join_and_die(struct sim_host *host);
@@ -94,6 +94,8 @@ void sim_managed_rotate(struct sim_host *host, bool has_absentee);
 void sim_managed_rotate_all(void);
 /* Starts the client with a new grant. */
 void sim_managed_grant(struct sim_host *client);
+/* Grants access to a client that never runs, and may revoke it again. */
+void sim_managed_leave_grant(void);
 /* The client keeps making calls with its revoked key. */
 void sim_managed_revoke(struct sim_host *client, bool has_absentee);
 void sim_managed_readdress(struct sim_host *host);

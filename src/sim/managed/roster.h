@@ -43,8 +43,8 @@ struct sim_roster {
 };
 
 #define SIM_EACH_ENTRY(entry, roster)                                                              \
-    for (auto entry = &(roster)->entries[0]; (entry) < (roster)->entries + (roster)->entries_n;    \
-         (entry)++)
+    for (typeof(*(roster)->entries) *(entry) = (roster)->entries;                                  \
+         (entry) < (roster)->entries + (roster)->entries_n; (entry)++)
 
 struct sim_entry_text {
     char text[192];

@@ -50,6 +50,8 @@ static void *recipe_main(void *unused)
         target->is_replica && target->listing.listed ? target : sim_fleet_any(NULL);
     if (sim_one_in(3))
         sim_managed_leave_token();
+    if (sim_one_in(4))
+        sim_managed_leave_grant();
     if (sim_one_in(3))
         sim_managed_make_mistake();
     switch (step->action) {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Shows the model of admission each state that a machine tries to store. The files would not be
- * enough, because a machine may recover from a version that no disk has accepted.
- */
+/* Shows the checks of a managed cluster what each machine stores, and what its node uses. */
 #include "cluster/state.h"
+#include "mesh/loop/manager.h"
 #include "sim/managed/admission.h"
+#include "sim/managed/documents.h"
 #include "sim/whitebox/wrap.h"
 
 static struct sim_key *learn(const struct zn_key_pair *pair)
@@ -14,6 +13,7 @@ static struct sim_key *learn(const struct zn_key_pair *pair)
     return key;
 }
 
+/* The files are not enough, because a machine may recover from a version that no disk has taken. */
 SIM_WRAP(zn_state_store);
 int __wrap_zn_state_store(const struct zn_machine_state *state, const char *dir)
 {
@@ -25,4 +25,12 @@ int __wrap_zn_state_store(const struct zn_machine_state *state, const char *dir)
     if (state->standing != ZN_UNJOINED)
         sim_admission_check_store(sim_this_host(), &state->document);
     return __real_zn_state_store(state, dir);
+}
+
+SIM_WRAP(zn_node_install);
+int __wrap_zn_node_install(zmqnet_node *node, const zmqnet_peers *file,
+                           const struct zn_key_pair *keys, struct zmqnet_diag *diag)
+{
+    sim_documents_check_in_use(file->managed.lineage.version, sim_keyring_find(keys->public_key));
+    return __real_zn_node_install(node, file, keys, diag);
 }

@@ -6,7 +6,7 @@
  *   record_hooks.c   shows the subject each state of a record store
  *   delivery_hooks.c no message between replicas is lost without a fault
  *   cost_hooks.c     counts forwarded appends, messages, turns and proposals
- *   cluster_hooks.c  shows the model of admission each state that a machine stores
+ *   cluster_hooks.c  shows managed/ each state that a machine stores or uses
  *   curve_hooks.c    replaces X25519 with a cheap function
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
