@@ -307,7 +307,7 @@ static bool cluster_is_healthy(struct survey *survey, const struct client *clien
         memset(survey->complete, 0, sizeof survey->complete);
     for (unsigned log = 0; log < sim_world.plan->logs && !sim_is_sharded(); log++)
         is_healthy = is_healthy && log_has_caught_up(survey, log);
-    if (is_healthy && sim_world.subject->is_built_in)
+    if (is_healthy && !sim_is_excused(SIM_CLAUSE_DIAGNOSIS, nullptr, sim_now_us()))
         check_diagnosis(&survey->answers);
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
         zmqnet_status_free(&survey->of[i]);

@@ -69,5 +69,5 @@ void sim_excuse_report_print(const struct sim_excuse_times *sum, uint64_t total_
         for (size_t clause = 0; clause < SIM_CLAUSES_N; clause++)
             if (clauses[clause].check == checks[i])
                 print_clause(clause, &sum->clauses[clause], total_us);
-    printf("The other checks have no excuses.\n\n");
+    printf("The other checks have no excuses, but not every run evaluates them.\n\n");
 }

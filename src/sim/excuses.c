@@ -76,7 +76,7 @@ static uint64_t *end_of(enum sim_reason reason, const struct sim_host *host)
 static void set_end(enum sim_reason reason, const struct sim_host *host, uint64_t end_us)
 {
     measure();
-    *end_of(reason, host) = sim_max(end_us, 1);
+    *end_of(reason, host) = sim_max(end_us, 1); /* 0 would mean that there was none */
     struct ends *all = &ends[reason];
     all->latest_us = all->everywhere_us;
     for (size_t i = 0; i < SIM_HOSTS_MAX; i++)
@@ -85,7 +85,7 @@ static void set_end(enum sim_reason reason, const struct sim_host *host, uint64_
 
 void sim_excuse(enum sim_reason reason, const struct sim_host *host, uint64_t until_us)
 {
-    if (until_us >= sim_now_us() && until_us >= *end_of(reason, host))
+    if (until_us != 0 && until_us >= sim_now_us() && until_us >= *end_of(reason, host))
         set_end(reason, host, until_us);
 }
 

@@ -32,15 +32,23 @@ struct sim_host;
  */
 #define SIM_CLAUSES(X)                                                                             \
     X(CALLS, AVAILABILITY, ALWAYS, 5, "calls succeed")                                             \
+    X(FIRST_TRIES, AVAILABILITY, ALWAYS, 5, "no first try is too old")                             \
+    X(RETRIES, AVAILABILITY, ALWAYS, 5, "a retry learns its outcome")                              \
     X(CONNECTIONS, DELIVERY, IF_VIOLATED, 5, "connections last")                                   \
+    X(MESSAGES, DELIVERY, IF_VIOLATED, 0, "a connection loses no message")                         \
     X(VIEWS, WATCH, ALWAYS, 5, "a watcher of a range learns of a change")                          \
     X(CLEAN_STOP, WORK, ALWAYS, 5, "a stop loses no attempt")                                      \
     X(COSTS, AMPLIFICATION, ALWAYS, 15, "a steady load is cheap")                                  \
     X(ENTRIES, AMPLIFICATION, ALWAYS, 0, "an append becomes about one entry")                      \
     X(WAITS, LIVENESS, IF_VIOLATED, 0, "each wait ends")                                           \
     X(BACKUPS, LIVENESS, ALWAYS, 5, "no replica refuses a backup")                                 \
+    X(SHARE, LIVENESS, ALWAYS, 0, "a stop does not wait for a share that hangs")                   \
     X(STALLS, HEALTH, ALWAYS, 0, "a stall is reported")                                            \
     X(CLIENT_STALLS, HEALTH, ALWAYS, 0, "a client's failed appends count as a stall")              \
+    X(DIAGNOSIS, HEALTH, ALWAYS, 0, "a working cluster is not reported as stalled")                \
+    X(SHEDDING, OVERLOAD, ALWAYS, 0, "an append that is shed ends as full")                        \
+    X(STREAM, OVERLOAD, ALWAYS, 0, "a stream of transactions recovers from a stall")               \
+    X(LONG_POLLS, OVERLOAD, ALWAYS, 0, "an append overtakes long polls")                           \
     X(NO_EXIT, GIVES_UP, IF_VIOLATED, 0, "no exit with any other error")                           \
     X(NO_DAMAGE_EXIT, GIVES_UP, IF_VIOLATED, 0, "no exit because of corruption")                   \
     X(NO_UNLISTED_EXIT, GIVES_UP, IF_VIOLATED, 0, "no exit because the host is not listed")        \
@@ -51,14 +59,31 @@ struct sim_host;
     X(INVARIANTS, RAFT, IF_VIOLATED, 0, "the invariants hold")                                     \
     X(LOG_ID, ONE_LOG, ALWAYS, 0, "all replicas have the same log")                                \
     X(FENCING, LEADERSHIP, ALWAYS, 0, "on_leadership reports each term once")                      \
+    X(RESTORED_TERMS, LEADERSHIP, ALWAYS, 0, "terms grow across a restore")                        \
+    X(TRANSFERS, LEADERSHIP, IF_VIOLATED, 30, "stopping members do not pass leadership around")    \
+    X(STEADY_LEADER, LEADERSHIP, ALWAYS, 0, "a leader outlasts a slow transaction")                \
     X(APPLIED_TIME, TIME, ALWAYS, 0, "applied times do not decrease")                              \
+    X(EXACT_TIME, TIME, ALWAYS, SIM_REST_OF_RUN, "new entries follow the present clocks")          \
+    X(CALL_TIME, DEADLINE, ALWAYS, 0, "calls end in time")                                         \
+    X(CALLBACK_TIME, DEADLINE, ALWAYS, 0, "calls that end in a callback end in time")              \
+    X(THREADS, CALLBACK, ALWAYS, 0, "a log's callbacks run in the right thread")                   \
+    X(MINIMUMS, PROGRESS, ALWAYS, 0, "the checks have seen enough")                                \
     X(STOP_TIME, DEADLINE, ALWAYS, 0, "a stop and a transfer return in time")                      \
+    X(WAL_SPACE, RESOURCES, ALWAYS, SIM_REST_OF_RUN, "the WAL is not full at a majority")          \
+    X(INCOMING, RESOURCES, IF_VIOLATED, SIM_REST_OF_RUN, "an obsolete transfer is deleted")        \
+    X(SCRUBS, RESOURCES, IF_VIOLATED, SIM_REST_OF_RUN, "files are scrubbed once")                  \
     X(HEAP, RESOURCES, ALWAYS, 0, "the heap is bounded")
+
+constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any run */
 
 #define SIM_OFF(clause) (UINT64_C(1) << SIM_CLAUSE_##clause)
 /* The clauses that hold only in a calm cluster. */
-#define SIM_OFF_CALM (SIM_OFF(CALLS) | SIM_OFF(CONNECTIONS) | SIM_OFF(VIEWS))
-#define SIM_OFF_FAULTY (SIM_OFF_CALM | SIM_OFF(WAITS) | SIM_OFF(BACKUPS) | SIM_OFF(STALLS))
+#define SIM_OFF_CALM                                                                               \
+    (SIM_OFF(CALLS) | SIM_OFF(FIRST_TRIES) | SIM_OFF(RETRIES) | SIM_OFF(CONNECTIONS) |             \
+     SIM_OFF(VIEWS))
+#define SIM_OFF_FAULTY                                                                             \
+    (SIM_OFF_CALM | SIM_OFF(WAITS) | SIM_OFF(BACKUPS) | SIM_OFF(STALLS) | SIM_OFF(SCRUBS))
+#define SIM_OFF_RECIPE (SIM_OFF_CALM | SIM_OFF(COSTS) | SIM_OFF(EXACT_TIME) | SIM_OFF(SCRUBS))
 #define SIM_OFF_EXITS (SIM_OFF(NO_EXIT) | SIM_OFF(NO_DAMAGE_EXIT) | SIM_OFF(NO_UNLISTED_EXIT))
 
 /*
@@ -71,9 +96,20 @@ struct sim_host;
     X(MILD_FAULT, EVENT, "the nemesis sends SIGTERM or a burst", SIM_OFF_FAULTY)                   \
     X(DELAY, EVENT, "a fault has delayed a packet or a disk call", SIM_OFF_CALM)                   \
     X(FAILED_CALL, EVENT, "a system call has failed", SIM_OFF_EXITS)                               \
+    X(STALE_CLOCKS, EVENT, "a fault may delay the reports of clocks", SIM_OFF(EXACT_TIME))         \
+    X(PAUSE, EVENT, "the host is paused",                                                          \
+      SIM_OFF(CALL_TIME) | SIM_OFF(CALLBACK_TIME) | SIM_OFF(SHARE))                                \
+    X(NO_MEMORY, EVENT, "allocations fail",                                                        \
+      SIM_OFF(CALLBACK_TIME) | SIM_OFF(MESSAGES) | SIM_OFF(TRANSFERS))                             \
+    X(SCARCE_MEMORY, EVENT, "allocations fail in transactions", SIM_OFF(TRANSFERS))                \
+    X(HUNG_CALLBACKS, EVENT, "callbacks hang", SIM_OFF(CALLBACK_TIME))                             \
+    X(SLOW_HOST, EVENT, "the host's disk or link is held up", SIM_OFF(SHARE))                      \
+    X(NO_SPACE, EVENT, "a fault fills the disk", SIM_OFF(WAL_SPACE))                               \
+    X(NO_DELETION, EVENT, "a fault may prevent a deletion", SIM_OFF(INCOMING))                     \
     X(KILL, EVENT, "a recipe or a second SIGTERM kills a process", SIM_OFF(CLEAN_STOP))            \
     X(RESTART, EVENT, "a process starts or stops", SIM_OFF_CALM | SIM_OFF(COSTS))                  \
-    X(RECIPE, EVENT, "the operator follows a recipe", SIM_OFF_CALM | SIM_OFF(COSTS))               \
+    X(RECIPE, EVENT, "the operator follows a recipe", SIM_OFF_RECIPE | SIM_OFF(CLEAN_STOP))        \
+    X(DEPLOY, EVENT, "the operator restarts the replicas in turn", SIM_OFF_RECIPE)                 \
     X(BURST, EVENT, "a burst of large transactions drains", SIM_OFF_CALM)                          \
     X(REVOKED_KEY, EVENT, "the host's key is revoked", SIM_OFF_EXITS)                              \
     X(WRONG_START, EVENT, "the host has the wrong program, data or backup", SIM_OFF_EXITS)         \
@@ -92,10 +128,22 @@ struct sim_host;
     X(STRANDED_CLIENTS, EVENT, "the clients lack the only replica's address",                      \
       SIM_OFF(CLIENT_STALLS))                                                                      \
     X(OVERLOAD, SETTING, "the load is too high for the link or the runner", SIM_OFF_CALM)          \
-    X(PREEMPTION, SETTING, "threads are preempted", SIM_OFF(STOP_TIME))                            \
+    X(SLOW_COMMITS, SETTING, "a commit may take longer than a stop", SIM_OFF(CLEAN_STOP))          \
+    X(DRIFT, SETTING, "clocks drift",                                                              \
+      SIM_OFF(EXACT_TIME) | SIM_OFF(SHEDDING) | SIM_OFF(STREAM) | SIM_OFF(STEADY_LEADER))          \
+    X(CLOCK_IN_1970, SETTING, "a clock has been set to 1970", SIM_OFF(RESTORED_TERMS))             \
+    X(LATENCY, SETTING, "a packet takes more than 1 ms",                                           \
+      SIM_OFF(SHEDDING) | SIM_OFF(STREAM) | SIM_OFF(LONG_POLLS))                                   \
+    X(SLOW_SYNCS, SETTING, "a sync takes more than 1 ms", SIM_OFF(STREAM))                         \
+    X(PREFERRED_LEADER, SETTING, "a member is the preferred leader", SIM_OFF(STEADY_LEADER))       \
+    X(FEW_SESSIONS, SETTING, "the log keeps few client sessions",                                  \
+      SIM_OFF(FIRST_TRIES) | SIM_OFF(RETRIES) | SIM_OFF(SHEDDING) | SIM_OFF(STREAM))               \
+    X(FEW_REPLIES, SETTING, "the log keeps few replies", SIM_OFF(FIRST_TRIES) | SIM_OFF(RETRIES))  \
+    X(STATE_ON_DISK, SETTING, "a state on disk replays no results", SIM_OFF(RETRIES))              \
     X(SEVERAL_CLUSTERS, SETTING, "a managed run has several clusters", SIM_OFF(LOG_ID))            \
     X(USER_PROGRAM, SETTING, "the program is a user's",                                            \
-      SIM_OFF(STOP_TIME) | SIM_OFF(HEAP) | SIM_OFF(ENTRIES))
+      SIM_OFF(STOP_TIME) | SIM_OFF(HEAP) | SIM_OFF(ENTRIES) | SIM_OFF(DIAGNOSIS) |                 \
+          SIM_OFF(THREADS) | SIM_OFF(MINIMUMS))
 
 enum sim_clause {
 #define X(name, check, asks, aftermath_s, text) SIM_CLAUSE_##name,

@@ -21,22 +21,15 @@ static struct told {
 } * told;
 static size_t told_n, told_capacity;
 
-/* Terms grow across a restore only by the coordinator's clock: a known limit. */
-static bool was_any_clock_in_1970(void)
-{
-    SIM_EACH_REPLICA (host)
-        if (host->machine->realtime_error_min_us == -(int64_t)SIM_EPOCH_US)
-            return true;
-    return false;
-}
-
 static void check_fencing(const struct sim_host_log *at, uint64_t term)
 {
     for (size_t i = 0; i < told_n; i++)
         if (told[i].log == at->number && told[i].term == term &&
             told[i].process != at->host->now.process)
             SIM_FAIL(LEADERSHIP, at->host, "is the second to lead in term %" PRIu64, term);
-    if (sim_world.was_restored[at->number] && term < RESTORED_TERM_MIN && !was_any_clock_in_1970())
+    /* Terms grow across a restore only by the coordinator's clock: a known limit. */
+    if (!sim_is_excused(SIM_CLAUSE_RESTORED_TERMS, at->host, sim_now_us()) &&
+        sim_world.was_restored[at->number] && term < RESTORED_TERM_MIN)
         SIM_FAIL(LEADERSHIP, at->host, "leads a restored log in term %" PRIu64, term);
     told = sim_grow(told, &told_capacity, told_n + 1, sizeof *told);
     told[told_n++] = (struct told){at->number, term, at->host->now.process};

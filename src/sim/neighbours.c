@@ -301,9 +301,8 @@ void sim_neighbours_overload(const struct sim_host *via)
 
     /* A refusal comes in time only from the same leader, with a like clock, and over a link that
      * has room. And an entry whose session has expired is in the log without having run. */
-    const struct sim_plan *plan = sim_world.plan;
     if (sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term != term ||
-        plan->drift_percent > 0 || plan->latency_us > ZN_MS || plan->sessions != 0)
+        sim_is_excused(SIM_CLAUSE_SHEDDING, via, sim_now_us()))
         return;
     for (unsigned i = 0; i < flood.calls_n; i++) {
         const struct flood_call *call = &flood.calls[i];
@@ -340,8 +339,7 @@ void sim_neighbours_slow_transaction(const struct sim_host *via)
     const struct sim_host_log *leader = &sim_host_of_target(SIM_TARGET_LEADER)->logs[0];
     uint64_t term = leader->leads_term;
     /* With a preferred leader, or with clocks that drift, the leader may rightly change. */
-    bool must_stay =
-        term != 0 && !sim_world.plan->preferred_leader && sim_world.plan->drift_percent == 0;
+    bool must_stay = term != 0 && !sim_is_excused(SIM_CLAUSE_STEADY_LEADER, via, sim_now_us());
     flood_open("operator", via);
     flood_call(flood.client, false, SLOW_TRANSACTION_MS + SLOW_TRANSACTION_MS / 20);
     const struct flood_call *slow = &flood.calls[0];
@@ -385,10 +383,8 @@ void sim_neighbours_stream_after_stall(const struct sim_host *via)
     flood_close();
 
     /* The timeout is long enough only for the same leader, with fast links and disks. */
-    const struct sim_plan *plan = sim_world.plan;
     if (sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term != term ||
-        plan->drift_percent > 0 || plan->latency_us > ZN_MS || plan->sync_us > ZN_MS ||
-        plan->sessions != 0)
+        sim_is_excused(SIM_CLAUSE_STREAM, via, sim_now_us()))
         return;
     ZN_SOMETIMES(true, "a stream of transactions follows a stall");
     if (run_n < FLOOD_CALLS / 4)
@@ -407,7 +403,7 @@ static void count_end(const zmqnet_result *result, void *ended_n)
 void sim_neighbours_long_polls(const struct sim_host *via)
 {
     /* On a slow link, the append would wait for their bytes. */
-    if (sim_world.plan->latency_us > ZN_MS)
+    if (sim_is_excused(SIM_CLAUSE_LONG_POLLS, via, sim_now_us()))
         return;
     uint64_t term = sim_host_of_target(SIM_TARGET_LEADER)->logs[0].leads_term;
     flood_open("operator", via);

@@ -221,7 +221,8 @@ void sim_operator_begin(const struct sim_step *step)
     sim_world.recipe = *step;
     sim_world.recipe.target = host->number;
     sim_world.in_recipe = true;
-    sim_excuse(SIM_REASON_RECIPE, nullptr, SIM_UNTIL_ENDED);
+    bool is_deploy = step->action == SIM_DO_ROLLING_RESTART || step->action == SIM_DO_UPGRADE;
+    sim_excuse(is_deploy ? SIM_REASON_DEPLOY : SIM_REASON_RECIPE, nullptr, SIM_UNTIL_ENDED);
     sim_availability_set_load(sim_world.plan->idle_recipes);
     sim_note(SIM_STORY, "OPERATOR", "%s", sim_step_text(&sim_world.recipe, text));
     recipe_thread = sim_thread_start(recipe_main, host);

@@ -142,7 +142,8 @@ void sim_program_check_no_alarm(const struct sim_host_log *log, const char *use)
 void sim_program_enter(struct sim_host_log *log, const char *callback)
 {
     bool is_in_loop = !zn_this_thread.worker;
-    if (sim_world.subject->is_built_in && is_in_loop != (sim_world.plan->apply_in_loop != 0))
+    if (!sim_is_excused(SIM_CLAUSE_THREADS, log->host, sim_now_us()) &&
+        is_in_loop != (sim_world.plan->apply_in_loop != 0))
         SIM_FAIL(CALLBACK, log->host, "runs `%s` in the wrong thread", callback);
     log->reply = (struct sim_state){0};
 }

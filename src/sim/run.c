@@ -48,19 +48,28 @@ static void *console_main(void *unused)
         sim_service_stop(host);
     if (sim_world.subject->clean_up)
         sim_world.subject->clean_up();
-    if (sim_world.subject->is_built_in)
+    if (!sim_is_excused(SIM_CLAUSE_MINIMUMS, nullptr, sim_now_us()))
         sim_verdict_check_progress();
     sim_verdict_pass();
 }
 
 static void excuse_settings(const struct sim_plan *plan)
 {
-    if (!sim_world.subject->is_built_in)
-        sim_excuse(SIM_REASON_USER_PROGRAM, nullptr, SIM_UNTIL_ENDED);
-    if (plan->preempt_one_in != 0)
-        sim_excuse(SIM_REASON_PREEMPTION, nullptr, SIM_UNTIL_ENDED);
-    if (plan->managed)
-        sim_excuse(SIM_REASON_SEVERAL_CLUSTERS, nullptr, SIM_UNTIL_ENDED);
+    const bool holds[SIM_REASONS_N] = {
+        [SIM_REASON_SLOW_COMMITS] = plan->sync_us >= 200 * ZN_MS || sim_plan_strains_link(plan),
+        [SIM_REASON_DRIFT] = plan->drift_percent > 0,
+        [SIM_REASON_LATENCY] = plan->latency_us > ZN_MS,
+        [SIM_REASON_SLOW_SYNCS] = plan->sync_us > ZN_MS,
+        [SIM_REASON_PREFERRED_LEADER] = plan->preferred_leader != 0,
+        [SIM_REASON_FEW_SESSIONS] = plan->sessions != 0,
+        [SIM_REASON_FEW_REPLIES] = plan->session_reply_bytes != 0,
+        [SIM_REASON_STATE_ON_DISK] = plan->state_on_disk != 0,
+        [SIM_REASON_SEVERAL_CLUSTERS] = plan->managed != 0,
+        [SIM_REASON_USER_PROGRAM] = !sim_world.subject->is_built_in,
+    };
+    for (enum sim_reason reason = 0; reason < SIM_REASONS_N; reason++)
+        if (holds[reason])
+            sim_excuse(reason, nullptr, SIM_UNTIL_ENDED);
 }
 
 void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,

@@ -201,12 +201,6 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
-static bool has_had_fault_of_space(const struct sim_machine *machine)
-{
-    return machine->faults.until_us[SIM_FAULT_FULL_DISK] != 0 ||
-           machine->faults.until_us[SIM_FAULT_SHORT_WRITES] != 0;
-}
-
 /* A minority may be left behind with a WAL that cannot grow. A majority must keep enough space to
  * commit a membership change. */
 static void check_space(struct sim_host_log *log, const struct zmqnet_raft_status *status)
@@ -217,8 +211,9 @@ static void check_space(struct sim_host_log *log, const struct zmqnet_raft_statu
         SIM_FAIL(RESOURCES, log->host, "has filled its own disk");
     unsigned full_n = 0;
     SIM_EACH_REPLICA (host)
-        full_n += host->listing.listed && host->logs[log->number].now.is_wal_full &&
-                  !has_had_fault_of_space(host->machine);
+        full_n += host->listing.listed &&
+                  !sim_is_excused(SIM_CLAUSE_WAL_SPACE, host, sim_now_us()) &&
+                  host->logs[log->number].now.is_wal_full;
     if (full_n > sim_count_role(ZMQNET_ROLE_MEMBER) / 2)
         SIM_FAIL(RESOURCES, log->host, "the WAL is full at a majority of the members");
 }
@@ -469,11 +464,12 @@ static bool has_refused(const struct sim_host *host)
 static void check_duration(const struct sim_host *host, const char *function, uint64_t begun_us,
                            uint32_t bound_ms)
 {
-    /* A turn comes on top, and only without preemption does it take no time. */
     if (sim_is_excused(SIM_CLAUSE_STOP_TIME, host, begun_us))
         return;
     uint64_t from_us = sim_max(begun_us, host->machine->faults.resumed_us);
-    uint64_t bound_us = sim_machine_to_virtual_us(host->machine, bound_ms * ZN_MS);
+    /* A turn comes on top, which takes time only while a thread is preempted. */
+    uint64_t bound_us = sim_machine_to_virtual_us(host->machine, bound_ms * ZN_MS) +
+                        host->now.process->preempted_us;
     if (sim_now_us() > from_us + bound_us + WAKE_US)
         SIM_FAIL(DEADLINE, host, "%s() may block for %u ms, and has taken %llu ms", function,
                  bound_ms, (sim_now_us() - begun_us) / ZN_MS);
@@ -483,6 +479,7 @@ static void check_duration(const struct sim_host *host, const char *function, ui
 static void stop(struct sim_host *host, uint32_t grace_ms)
 {
     uint64_t begun_us = sim_now_us();
+    host->now.process->preempted_us = 0;
     if (grace_ms > 0 && host->logs[first_opened()].raft) {
         zmqnet_raft_transfer_leadership(host->logs[first_opened()].raft);
         check_duration(host, "zmqnet_raft_transfer_leadership", begun_us, 500);

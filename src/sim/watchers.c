@@ -67,16 +67,18 @@ static bool follow_history(struct watcher *watcher)
     return is_found;
 }
 
-static uint64_t awake_since_us(const struct watcher *watcher, uint64_t from_us)
+/* Returns whether the watcher's host has run for `duration_us` on end since `from_us`. */
+static bool has_waited(const struct watcher *watcher, uint64_t from_us, uint64_t duration_us)
 {
-    return sim_max(from_us, watcher->at->host->machine->faults.until_us[SIM_FAULT_PAUSED]);
+    return sim_now_us() > from_us + duration_us &&
+           !sim_is_excused(SIM_CLAUSE_CALL_TIME, watcher->at->host, sim_now_us() - duration_us);
 }
 
 static void check_deadline(const struct watcher *watcher)
 {
     const struct sim_host *host = watcher->at->host;
     uint64_t timeout_us = sim_machine_to_virtual_us(host->machine, watcher->timeout_ms * ZN_MS);
-    if (sim_now_us() > awake_since_us(watcher, watcher->begun_us) + timeout_us + SLACK_US)
+    if (has_waited(watcher, watcher->begun_us, timeout_us + SLACK_US))
         SIM_FAIL(DEADLINE, host, "a blocking query outlasts its timeout of %u ms",
                  watcher->timeout_ms);
 }
@@ -112,8 +114,7 @@ static void check_unchanged(const struct watcher *watcher)
         return;
     if (watcher->outdated_us == SIM_NEVER)
         return;
-    if (sim_now_us() >
-        awake_since_us(watcher, watcher->outdated_us) + MISSED_US + pacing_us(watcher))
+    if (has_waited(watcher, watcher->outdated_us, MISSED_US + pacing_us(watcher)))
         SIM_FAIL(WATCH, at->host, "log %u: is told \"unchanged\" %llu ms after a change",
                  at->number, (sim_now_us() - watcher->outdated_us) / ZN_MS);
 }

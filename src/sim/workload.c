@@ -85,17 +85,17 @@ static void call_begin(struct call *call)
 }
 
 /* docs/reference/messages.md, and the comments of zmqnet_raft.h. */
-static uint64_t deadline_us(const struct call *call)
+static bool is_late(const struct call *call)
 {
     const struct sim_host *host = call->at->host;
     const struct sim_faults *faults = &host->machine->faults;
-    uint64_t from_us = sim_max(call->begun_us, faults->until_us[SIM_FAULT_PAUSED]);
+    enum sim_clause clause = SIM_CLAUSE_CALL_TIME;
+    uint64_t from_us = call->begun_us;
     uint64_t timeout_us = sim_machine_to_virtual_us(host->machine, call->timeout_ms * ZN_MS);
     bool is_waited_for = call->is_blocking && call->retries == 0 && !sim_world.plan->apply_in_loop;
     if ((call->kind == APPEND || call->kind == READ) && !is_waited_for) {
         /* These end in the thread of the callbacks, once that exists and is not in one. */
-        from_us = sim_max(from_us, faults->until_us[SIM_FAULT_NO_MEMORY]);
-        from_us = sim_max(from_us, faults->until_us[SIM_FAULT_HUNG_CALLBACKS]);
+        clause = SIM_CLAUSE_CALLBACK_TIME;
         from_us = sim_max(from_us, faults->earlier_slow_callbacks_until_us);
         from_us = sim_max(from_us, host->now.loaded_us);
         timeout_us += (faults->amount[SIM_FAULT_SLOW_CALLBACKS] + host->now.cost_max_ms) * ZN_MS;
@@ -106,12 +106,14 @@ static uint64_t deadline_us(const struct call *call)
         if (sim_is_sharded() && is_slow)
             timeout_us += sim_world.plan->logs / ZN_POOL_THREADS * ZN_POOL_BLOCKED_US;
     }
-    return from_us + timeout_us + SLACK_US;
+    timeout_us += SLACK_US;
+    uint64_t since_us = sim_now_us() - sim_min(timeout_us, sim_now_us());
+    return !sim_is_excused(clause, host, since_us) && from_us < since_us;
 }
 
 static void check_deadline(const struct call *call)
 {
-    if (sim_now_us() > deadline_us(call))
+    if (is_late(call))
         SIM_FAIL(DEADLINE, call->at->host,
                  "call %" PRIu64 " (%s) has a timeout of %u ms, and has taken %llu ms",
                  call->body->id, kind_names[call->kind], call->timeout_ms,
@@ -121,13 +123,14 @@ static void check_deadline(const struct call *call)
 /* The exemptions that availability.h lists. */
 static bool may_fail(const struct call *call, int status, enum zmqnet_cause cause)
 {
-    const struct sim_plan *plan = sim_world.plan;
-    bool is_table_small = plan->sessions != 0 || plan->session_reply_bytes != 0;
+    const struct sim_host *host = call->at->host;
+    bool is_retry_excused = sim_is_excused(SIM_CLAUSE_RETRIES, host, call->begun_us);
     if (call->kind == READ)
         return !sim_log_is_kept(call->at);
     if (call->retries > 0)
-        return status == ZMQNET_EUNKNOWN && (is_table_small || plan->state_on_disk);
-    return cause == ZMQNET_CAUSE_TOO_OLD && is_table_small;
+        return is_retry_excused && status == ZMQNET_EUNKNOWN;
+    return sim_is_excused(SIM_CLAUSE_FIRST_TRIES, host, call->begun_us) &&
+           cause == ZMQNET_CAUSE_TOO_OLD;
 }
 
 static void check_availability(const struct call *call, int status, enum zmqnet_cause cause)

@@ -28,6 +28,7 @@ struct sim_process {
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
     uint64_t heap_bytes, heap_peak_bytes;
     uint64_t injected_error_us;     /* when a fault last made a call fail; 0: never */
+    uint64_t preempted_us;          /* the sum for all threads; a check may reset it */
     unsigned sigterm_holds_n;       /* os/sigterm.h */
     struct sim_event *held_sigterm; /* delivers the signal that is being held back; or NULL */
     char *environment[SIM_VARIABLES_MAX + 1];

@@ -141,7 +141,12 @@ void sim_wake(struct sim_process *process, const void *channel)
 
 void sim_sleep(uint64_t duration_us) { sim_wait(NULL, sim_now_us() + duration_us); }
 
-void sim_yield(void) { sim_sleep(sim_latency_us(WAKE_US)); }
+void sim_yield(void)
+{
+    uint64_t duration_us = sim_latency_us(WAKE_US);
+    current->process->preempted_us += duration_us;
+    sim_sleep(duration_us);
+}
 
 /* ---- faults ---- */
 

@@ -194,8 +194,9 @@ void *sim_finish_recipe(void *unused)
             host->logs[log].restores = false;
     }
     sim_world.in_recipe = false;
-    sim_excuse(SIM_REASON_RECIPE, nullptr, sim_now_us()); /* the first startup counts as one */
+    sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us()); /* for the first startup */
     sim_excuse_end(SIM_REASON_RECIPE, nullptr);
+    sim_excuse_end(SIM_REASON_DEPLOY, nullptr);
     sim_availability_set_load(SIM_LOAD_FULL);
     return unused;
 }

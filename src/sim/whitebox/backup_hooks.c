@@ -78,14 +78,6 @@ int __wrap_zn_fs_unlink(int dir, const char *name)
     return __real_zn_fs_unlink(dir, name);
 }
 
-/* Whether a fault since that time may have delayed a thread outside the share. */
-static bool was_delayed(const struct sim_faults *faults, uint64_t since_us)
-{
-    return faults->until_us[SIM_FAULT_PAUSED] > since_us || faults->resumed_us > since_us ||
-           faults->until_us[SIM_FAULT_SUSPENDED] > since_us ||
-           faults->until_us[SIM_FAULT_HUNG_DISK] > since_us || faults->delays_until_us > since_us;
-}
-
 SIM_WRAP(zn_backup_schedule_stop);
 void __wrap_zn_backup_schedule_stop(struct zn_backup_schedule *schedule)
 {
@@ -94,7 +86,8 @@ void __wrap_zn_backup_schedule_stop(struct zn_backup_schedule *schedule)
     __real_zn_backup_schedule_stop(schedule);
     uint64_t waited_us = sim_machine_to_local_us(machine, sim_now_us() - began_us);
     if (machine->faults.until_us[SIM_FAULT_HUNG_SHARE] > began_us &&
-        waited_us > ZN_BACKUP_CLEANUP_US + ZN_SECOND && !was_delayed(&machine->faults, began_us))
+        !sim_is_excused(SIM_CLAUSE_SHARE, sim_this_host(), began_us) &&
+        machine->faults.resumed_us <= began_us && waited_us > ZN_BACKUP_CLEANUP_US + ZN_SECOND)
         SIM_FAIL(LIVENESS, sim_this_host(), "waits for a share that hangs");
 }
 

@@ -182,9 +182,10 @@ void __wrap_zn_logs_suspend(struct zn_logs *logs, enum zn_suspension suspension)
 
 static bool may_be_lost(const struct stream *stream, const struct message *m)
 {
-    return m->may_be_lost ||
-           m->sent_us < stream->socket->machine->faults.until_us[SIM_FAULT_NO_MEMORY] ||
-           m->sent_us < stream->socket->remote->faults.until_us[SIM_FAULT_NO_MEMORY];
+    const struct sim_host *sender = &sim_world.hosts[stream->socket->machine->number];
+    const struct sim_host *receiver = &sim_world.hosts[stream->socket->remote->number];
+    return m->may_be_lost || sim_is_excused(SIM_CLAUSE_MESSAGES, sender, m->sent_us) ||
+           sim_is_excused(SIM_CLAUSE_MESSAGES, receiver, m->sent_us);
 }
 
 static struct message *find(struct message *from, uint64_t hash)

@@ -268,22 +268,13 @@ static void check_stopping(struct watched *watched)
                  "log %u: leads while it stops, beside a ready member", watched->at->number);
 }
 
-/* Without memory, a replica may be unable to send its health report. */
-static bool may_lack_memory(const struct sim_plan *plan)
-{
-    for (size_t i = 0; i < plan->steps_n; i++)
-        if (plan->steps[i].action == SIM_DO_NO_MEMORY ||
-            plan->steps[i].action == SIM_DO_SCARCE_MEMORY)
-            return true;
-    return false;
-}
-
 /* Members that stop together must not pass leadership back and forth. Call it for each TimeoutNow
- * that has started an election. */
+ * that has started an election. Without memory, a replica may be unable to report its stop. */
 static void check_transfer(struct watched *watched)
 {
     const struct zn_group *group = group_of(watched->at);
-    if (!group || !group->shutdown.is_announced || may_lack_memory(sim_world.plan))
+    if (!group || !group->shutdown.is_announced ||
+        sim_is_excused(SIM_CLAUSE_TRANSFERS, nullptr, sim_now_us()))
         return;
     if (++watched->transfers_during_stop_n > TRANSFERS_DURING_STOP_MAX)
         SIM_FAIL(LEADERSHIP, watched->at->host, "log %u: gets leadership %u times while it stops",
@@ -291,17 +282,6 @@ static void check_transfer(struct watched *watched)
 }
 
 /* ---- the time of entries ---- */
-
-static bool has_only_clock_faults(const struct sim_plan *plan)
-{
-    for (size_t i = 0; i < plan->steps_n; i++) {
-        enum sim_action action = plan->steps[i].action;
-        if (action != SIM_DO_CLOCK_AHEAD && action != SIM_DO_CLOCK_BEHIND &&
-            action != SIM_DO_CLOCK_YEAR)
-            return false;
-    }
-    return plan->drift_percent == 0;
-}
 
 /* How far the leader's monotonic clock may advance a report beyond what the machine's clock shows.
  * Only a faster clock may do that at all, whoever has paused. */
@@ -318,7 +298,7 @@ static struct zn_range plausible_times_us(const struct sim_machine *leader,
                                           const struct sim_machine *machine)
 {
     uint64_t now_us = sim_now_us();
-    if (has_only_clock_faults(sim_world.plan) &&
+    if (!sim_is_excused(SIM_CLAUSE_EXACT_TIME, nullptr, now_us) &&
         now_us > machine->realtime_set_us + CLOCK_REPORT_US) {
         uint64_t shown_us = SIM_EPOCH_US + (uint64_t)machine->realtime_error_us + now_us;
         return (struct zn_range){shown_us - CLOCK_REPORT_US, shown_us};

@@ -127,10 +127,8 @@ int __wrap_zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose p
                                struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
 {
     int rc = __real_zn_snapshot_publish(log, purpose, error, snapshot, fault);
-    const uint64_t *until_us = sim_this_machine()->faults.until_us;
-    bool may_have_failed =
-        until_us[SIM_FAULT_WRITE_ERRORS] != 0 || until_us[SIM_FAULT_NO_DESCRIPTORS] != 0;
-    if (rc == 0 && !may_have_failed && incoming_index(log) <= snapshot->index)
+    if (rc == 0 && !sim_is_excused(SIM_CLAUSE_INCOMING, sim_this_host(), sim_now_us()) &&
+        incoming_index(log) <= snapshot->index)
         SIM_FAIL(RESOURCES, sim_this_host(), "keeps a partly received snapshot that is obsolete");
     return rc;
 }

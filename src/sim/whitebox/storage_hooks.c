@@ -475,9 +475,8 @@ SIM_WRAP(zn_scrub_wal_step);
 int __wrap_zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
 {
     static const struct sim_process *scrubbed_by[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
-    const struct sim_plan *plan = sim_world.plan;
-    bool is_undisturbed = plan->steps_n == 0 || sim_now_us() < plan->steps[0].at_ms * ZN_MS;
-    if (is_undisturbed && scrub->kind == ZN_DATAFILE_MANIFEST) {
+    if (scrub->kind == ZN_DATAFILE_MANIFEST &&
+        !sim_is_excused(SIM_CLAUSE_SCRUBS, nullptr, sim_now_us())) {
         const struct sim_host *host = sim_this_host();
         ptrdiff_t log = wal_in(sim_fs_inode(dir->fd)) - all_wals[host->number];
         if (scrubbed_by[host->number][log] == sim_this_process())

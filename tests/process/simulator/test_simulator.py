@@ -93,6 +93,41 @@ def test_a_campaign_counts_rare_states(tmp_path):
     )
 
 
+def shares_off(done, clause):
+    """Returns the percentage of all time for which the clause was off, in total and by reason."""
+    row = r" *([\d.]+) % +(?:[\d.]+ %|-)  "
+    total, reasons = re.search(
+        rf"(?m)^{row}{clause}\n((?:.*[%-]      .*\n)*)", done.stdout
+    ).groups()
+    return float(total), {text: float(n) for n, text in re.findall(rf"{row}    (.*)", reasons)}
+
+
+@pytest.mark.limit(120)
+def test_a_campaign_reports_how_long_each_check_was_off(tmp_path):
+    """The pauses overlap, so that some host is paused for 6 s in each run."""
+    (tmp_path / "plan").write_text(
+        "calls_per_s=5 state_on_disk=1\n3000 pause alpha for=4000\n5000 pause bravo for=4000\n"
+    )
+    done = simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose")
+    assert done.returncode == 0
+    seconds = int(re.search(r"(?m)^(\d+) virtual seconds", done.stdout)[1]) / 2
+    paused = pytest.approx(100 * 6 / seconds, rel=0.05)
+    assert shares_off(done, "deadline: calls end in time") == (
+        paused,
+        {"the host is paused": paused},
+    )
+    total, reasons = shares_off(done, "availability: calls succeed")
+    assert reasons["a fault is active"] == pytest.approx(100 * (6 + 5) / seconds, rel=0.05)
+    assert reasons["a fault is active"] < total < 100
+    total, reasons = shares_off(done, "availability: a retry learns its outcome")
+    assert total == reasons["a state on disk replays no results"] == 100
+    assert shares_off(done, "liveness: no replica refuses a backup") == (
+        100,
+        {"the run never evaluates this": 100},
+    )
+    assert shares_off(done, "raft: the invariants hold") == (0, {})
+
+
 @pytest.mark.limit(120)
 def test_a_plan_that_misses_its_goal_fails(tmp_path):
     (tmp_path / "plan").write_text(
