@@ -36,7 +36,7 @@ static void unlink_durably(struct sim_inode *directory, const char *name)
     sim_directory_sync(directory);
 }
 
-static unsigned any_log(void) { return sim_random_below(sim_world.plan->logs); }
+static unsigned any_log() { return sim_random_below(sim_world.plan->logs); }
 
 static void corrupt_own_file(struct sim_host *host, bool is_one_bit)
 {
@@ -171,7 +171,7 @@ static bool needs_recovery(struct sim_host *host, uint64_t damaged_us)
 
 /* ---- a minority of the voters ---- */
 
-static void grow_to_spare_one(void)
+static void grow_to_spare_one()
 {
     if (sim_fleet_count_voters() < 3)
         sim_managed_grow_to(3);
@@ -366,7 +366,9 @@ void sim_managed_damage(struct sim_host *host, enum sim_damage how)
 {
     if (host->listing.role != ZMQNET_ROLE_MEMBER)
         host = sim_fleet_any_member(nullptr);
-    switch (sim_fleet_has_log() ? how : SIM_DAMAGE_MINORITY) {
+    if (!sim_fleet_has_log())
+        how = SIM_DAMAGE_MINORITY; /* only the system log can be damaged */
+    switch (how) {
     case SIM_DAMAGE_MINORITY: damage_minority(host); break;
     case SIM_DAMAGE_ALONE: damage_alone(host); break;
     case SIM_DAMAGE_MAJORITY: damage_majority(host); break;
