@@ -102,7 +102,8 @@ static int ask(struct round *round, zmqnet_node *caller, uint32_t timeout_ms)
 {
     uint64_t end_us = zn_clock_us() + timeout_ms * ZN_MS;
     zmqnet_node *client = NULL;
-    int rc = zn_node_open_sibling(&client, caller, (struct zmqnet_options){0}, NULL);
+    struct zmqnet_diag unread;
+    int rc = zn_node_open_sibling(&client, caller, (struct zmqnet_options){0}, &unread);
     if (rc == 0)
         rc = zmqnet_start(client);
     for (size_t i = 0; rc == 0 && i < round->survey.n; i++) {
