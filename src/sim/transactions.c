@@ -203,7 +203,7 @@ static int transact(struct sim_host_log *log, const struct zmqnet_request *reque
     bool was_full = zmqnet_txn_get(txn, PADDING_KEY, strlen(PADDING_KEY), NULL);
     zmqnet_txn_delete(txn, PADDING_KEY, strlen(PADDING_KEY));
     stored.state.model = sim_model_write(txn, stored.state.model);
-    sim_work_add_some(log, request, txn);
+    sim_work_add_some(log);
     int code = 0;
     switch (body->has_any_ending ? sim_random_below(16) : UINT32_MAX) {
     case 0: return SIM_REFUSED_CODE;

@@ -36,9 +36,8 @@ void sim_work_shrink_limits(struct zn_task_pool *pool);
  * told to terminate. */
 void *sim_work_main(void *host);
 
-/* Sometimes sets or cancels timers, or enqueues tasks, in the transaction of an append. */
-void sim_work_add_some(struct sim_host_log *log, const struct zmqnet_request *request,
-                       zmqnet_txn *txn);
+/* Sometimes sets or cancels timers, or enqueues tasks, in the log's present execution. */
+void sim_work_add_some(const struct sim_host_log *log);
 /* Executes a timer or a call of work/, and sets *code. Returns false for any other request. */
 bool sim_work_execute(struct sim_host_log *log, const struct zmqnet_request *request,
                       zmqnet_txn *txn, const void **reply, size_t *reply_bytes, int *code);

@@ -99,7 +99,7 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
     if (zmqnet_txn_enter(txn, "append") != 0)
         SIM_FAIL(CALLBACK, log->host, "is refused a command that it has not declared");
     struct sim_call *append = admit(log->host, request->body, request->body_bytes, "its log");
-    sim_work_add_some(log, request, txn);
+    sim_work_add_some(log);
     struct zmqnet_record record;
     uint64_t link = 0;
     if (zmqnet_txn_get(txn, KEY, strlen(KEY), &record))

@@ -23,9 +23,14 @@ bool __wrap_zn_scheduler_take_step(struct zn_scheduler *s, struct zn_writer *out
     return is_taken;
 }
 
+/* Only an election or a timeout leaves a step that has committed without a result, so this wrapper
+ * loses some more results. It spares a stop, which must not be late. */
 void __wrap_zn_scheduler_step_ended(struct zn_scheduler *s, struct zn_attempt *timer,
                                     const zmqnet_result *result)
 {
+    static const zmqnet_result unknown = {.status = ZMQNET_EUNKNOWN};
+    if (s->drain_us == 0 && !s->facts.has_sigterm && sim_one_in(32))
+        result = &unknown;
     sim_attempts_step_ended(s, timer, result);
     __real_zn_scheduler_step_ended(s, timer, result);
 }

@@ -56,7 +56,7 @@ static struct scheduler {
 } replicas[SIM_REPLICAS_MAX][SIM_PLAIN_LOGS_MAX];
 
 #define EACH_ATTEMPT(a, model)                                                                     \
-    for (struct attempt *a = (model)->attempts; a != (model)->attempts + (model)->attempts_n; a++)
+    for (auto(a) = (model)->attempts; (a) != (model)->attempts + (model)->attempts_n; (a)++)
 
 static struct scheduler *model_at(const struct sim_host_log *log)
 {

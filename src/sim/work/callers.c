@@ -31,13 +31,13 @@ bool sim_callers_are_quiet(void) { return phase == QUIET || sim_callers_are_quie
 
 /* ---- copies ---- */
 
-static struct {
+static struct copies {
     enum { NO_COPIES, COPIES_PAUSED, COPIES_MAY_RUN } state;
     uint64_t log_id[SIM_PLAIN_LOGS_MAX];
     bool is_resumed[SIM_PLAIN_LOGS_MAX]; /* since the console last cleared it */
 } copies;
 
-void sim_work_expect_copies(void) { copies = (typeof(copies)){.state = COPIES_PAUSED}; }
+void sim_work_expect_copies(void) { copies = (struct copies){.state = COPIES_PAUSED}; }
 
 void sim_work_let_resume(void) { copies.state = COPIES_MAY_RUN; }
 
@@ -81,8 +81,9 @@ static void call_at_random(const struct sim_host_log *log)
     } else if (choice < 10 && sim_world.plan->task_keys) {
         operate(log, sim_one_in(3) ? SIM_SHORTEN_KEYS : SIM_RESTORE_KEYS);
     } else {
-        const struct sim_ticket ticket =
-            choice < 28 ? sim_keys_draw_call(log) : sim_ticket_of(log, SIM_TICKET_OF_IMPORT, 0, 0);
+        struct sim_ticket ticket = sim_keys_draw_call(log);
+        if (choice >= 27)
+            ticket.kind = choice < 30 ? SIM_TICKET_OF_IMPORT : SIM_TICKET_OF_CLAIM;
         sim_work_append(log, ZMQNET_AUTHORITY_ORDINARY, &ticket, sizeof ticket);
     }
 }

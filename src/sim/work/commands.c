@@ -93,7 +93,7 @@ static void enqueue_task(const struct sim_execution *x)
     sim_booking_put(x->txn, slot, &task);
 }
 
-void sim_work_add_some(struct sim_host_log *log, const struct zmqnet_request *, zmqnet_txn *)
+void sim_work_add_some(const struct sim_host_log *log)
 {
     while (sim_uses_core() && !sim_callers_are_quiet() && sim_one_in(3)) {
         struct sim_execution *x = &sim_work_replica_of(log)->execution;
@@ -152,6 +152,34 @@ static int import_task(const struct sim_execution *x)
     return code != 0 ? code : ask_core(x, put.json);
 }
 
+/* ---- lost attempts ---- */
+
+/* Rewrites an item as if the leader of another term had claimed it, after several lost attempts. A
+ * run has too few crashes to reach the last of those by itself. If an attempt of the item is
+ * running, its outcome now looks like the report of a former leader. */
+static int forge_claim(struct sim_execution *x)
+{
+    static constexpr uint64_t LOSSES[] = {0, 0, 1, 1, 1, 2, ZN_LOSSES_OF_CULPRIT - 1};
+    static constexpr uint64_t TERMS_AHEAD = 1000000; /* so that no leader of the run has the term */
+    const int code = zmqnet_txn_enter(x->txn, "forge");
+    if (code != 0 || sim_callers_are_quiet())
+        return code;
+    const struct zn_store store = zn_core_store(x->txn->core, x->txn);
+    SIM_EACH_ITEM (item, &x->before) {
+        struct zn_item stored;
+        if (item->term == 0 || item->state == ZN_ITEM_SUSPENDED || sim_one_in(2) ||
+            !zn_item_find(&store, zn_slice_of(item->id), &stored))
+            continue;
+        zn_item_unqueue(&store, &stored);
+        item->state = stored.state = ZN_ITEM_RUNNING;
+        item->term = stored.term = x->request.term + TERMS_AHEAD;
+        item->losses = stored.losses = LOSSES[sim_random_below(SIM_COUNT(LOSSES))];
+        zn_item_write(&store, &stored);
+    }
+    x->txn->core->call.work.first_due_us = 0; /* a new leader begins with a dispatch too */
+    return 0;
+}
+
 /* ---- timers ---- */
 
 static int draw_ending(struct sim_execution *x)
@@ -167,18 +195,6 @@ static int draw_ending(struct sim_execution *x)
     }
 }
 
-/* The timer that has lost the most attempts keeps killing, so that it is suspended in the end. */
-static bool is_deadly(const struct sim_execution *x, const struct sim_item *timer)
-{
-    if (!sim_callers_are_quiet_by_plan() || deaths_n == sim_world.plan->deadly_timers)
-        return false;
-    SIM_EACH_ITEM (item, &x->before)
-        if (item->function == SIM_FIRE && item->state != ZN_ITEM_SUSPENDED &&
-            item->losses > timer->losses)
-            return false;
-    return true;
-}
-
 static int fire(struct sim_execution *x, const struct sim_ticket *ticket)
 {
     const uint32_t number = sim_ticket_number(ticket);
@@ -188,7 +204,7 @@ static int fire(struct sim_execution *x, const struct sim_ticket *ticket)
         SIM_WORK_FAIL(x->log, "timer %u fires, but it has fired, or was replaced or cancelled",
                       number);
     sim_ticket_check_version(x->log, ticket);
-    if (is_deadly(x, &x->before.at[ticket->slot])) {
+    if (sim_callers_are_quiet_by_plan() && deaths_n < sim_world.plan->deadly_timers) {
         deaths_n++;
         sim_memory_set_scarce(false); /* which would otherwise strike another process */
         sim_aim_kill(x->log->host);
@@ -216,6 +232,8 @@ static int run(struct sim_execution *x, const struct zmqnet_request *request, co
         return sim_keys_call_of_task(x);
     if (ticket->kind == SIM_TICKET_OF_IMPORT)
         return import_task(x);
+    if (ticket->kind == SIM_TICKET_OF_CLAIM)
+        return forge_claim(x);
     return sim_keys_call(x, draw_ending(x), reply, reply_bytes);
 }
 

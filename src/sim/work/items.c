@@ -104,7 +104,9 @@ void sim_items_read(struct sim_items *items, const struct sim_host_log *log, zmq
     *items = (struct sim_items){.ledger = work.ledger};
     items->ledger.swept = (struct zn_slice){};
     uint64_t n = 0;
-    for (struct zn_item found = {}; zn_item_next(&work.store, "", found.id, &found); n++) {
+    struct zn_item found;
+    for (struct zn_slice id = {}; zn_item_next(&work.store, "", id, &found); id = found.id) {
+        n++;
         const unsigned slot = slot_of(&found);
         const enum sim_function function = function_of(&found);
         if (slot == SIM_SLOTS || function == SIM_FUNCTIONS || found.id.n >= ZMQNET_TASK_ID_BYTES)

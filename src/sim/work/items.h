@@ -42,6 +42,7 @@ constexpr unsigned SIM_SLOTS = SIM_PERIODIC_SLOT + 1;
 constexpr uint8_t SIM_TICKET_OF_ITEM = 'T';   /* a timer, a task, or a call of that task */
 constexpr uint8_t SIM_TICKET_OF_KEY = 'K';    /* a call with an idempotency key */
 constexpr uint8_t SIM_TICKET_OF_IMPORT = 'I'; /* a call that replaces a task */
+constexpr uint8_t SIM_TICKET_OF_CLAIM = 'C';  /* a call that forges lost attempts */
 
 /* The body of an item or a call. It is shorter than a struct sim_body. All of its bytes are ASCII,
  * because an import takes a body as JSON. */
@@ -122,8 +123,8 @@ struct sim_items {
 };
 
 #define SIM_EACH_ITEM(item, items)                                                                 \
-    for (auto item = &(items)->at[0]; item < (items)->at + SIM_SLOTS; item++)                      \
-        if (item->exists)
+    for (auto(item) = &(items)->at[0]; (item) < (items)->at + SIM_SLOTS; (item)++)                 \
+        if ((item)->exists)
 
 static inline bool sim_item_is_pending(const struct sim_item *item)
 {

@@ -377,15 +377,15 @@ void sim_rules_command(struct sim_execution *x)
             struct sim_item added = {
                 .function = booking.function,
                 .ticket = sim_ticket_of(x->log, SIM_TICKET_OF_ITEM, slot, booking.number),
+                .state = ZN_ITEM_SUSPENDED,
                 .failures = booking.failures,
                 .planned_us = booking.absolute_us,
                 .due_us =
                     booking.absolute_us != 0 ? booking.absolute_us : now_us(x) + booking.delay_us,
             };
             memcpy(added.id, booking.id, sizeof added.id);
-            make_pending(&added);
-            if (booking.is_suspended)
-                added.state = ZN_ITEM_SUSPENDED;
+            if (!booking.is_suspended)
+                make_pending(&added);
             add(x, item, added);
         }
     }

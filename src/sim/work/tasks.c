@@ -83,6 +83,8 @@ static int run(zmqnet_task *task, const struct sim_host_log *log, enum sim_funct
     } else {
         (void)zmqnet_task_wait(task, duration_ms);
     }
+    if (log->host->now.terminate && sim_one_in(2)) /* the program has closed what it needs */
+        code = -1;
     sim_note(SIM_DETAIL, log->host->name, "log %u: task %u returns %d", log->number, number, code);
     sim_attempts_leave(log, attempt, task, code);
     return code;
