@@ -113,7 +113,7 @@ void sim_managed_corrupt(struct sim_host *host, bool is_one_bit, unsigned n);
 /* Destroys files without which a log cannot start. */
 void sim_managed_damage(struct sim_host *host, enum sim_damage how);
 /* The machine boots with an empty disk, or without both files that have its key. It must serve
- * nothing, and is removed. If `may_create`, an empty machine keeps the settings of its first start. */
+ * nothing, and is removed. If `may_create`, an empty machine keeps its first settings. */
 void sim_managed_lose_disk(struct sim_host *host, bool may_create);
 
 /* ---- reverts.c ---- */
