@@ -249,7 +249,7 @@ void sim_managed_lose_disk(struct sim_host *host, bool may_create)
     struct sim_site *site = sim_site_of(host);
     sim_managed_grow_to(3);
     sim_service_kill(host);
-    if (sim_fleet_has_log() && sim_host_has_state(host) && sim_one_in(3)) {
+    if (!may_create && sim_fleet_has_log() && sim_host_has_state(host) && sim_one_in(3)) {
         /* Its logs have other members, which must keep it from creating a cluster. */
         sim_note(SIM_STORY, host->name, "loses " ZN_MACHINE_FILE " and its copy");
         for (size_t i = 0; i < SIM_COUNT(own_files); i++)
