@@ -123,13 +123,14 @@ struct step {
     struct sim_roster expected;
 };
 
-static void require(const struct step *step, bool holds, const struct sim_entry *entry,
-                    const char *otherwise)
+[[noreturn]] static void reject(const struct step *step, const struct sim_entry *entry,
+                                const char *reason)
 {
-    if (!holds)
-        SIM_FAIL(CLUSTER, step->host, "version %" PRIu64 " has %s, but %s", step->after->version,
-                 sim_entry_text(entry).text, otherwise);
+    SIM_FAIL(CLUSTER, step->host, "version %" PRIu64 " has %s, but %s", step->after->version,
+             sim_entry_text(entry).text, reason);
 }
+
+#define REQUIRE(step, holds, entry, otherwise) ((holds) ? (void)0 : reject(step, entry, otherwise))
 
 static size_t count(const struct sim_roster *roster, enum sim_standing standing, const char *name)
 {
@@ -141,7 +142,7 @@ static size_t count(const struct sim_roster *roster, enum sim_standing standing,
 
 static void require_free_name(const struct step *step, const struct sim_entry *entry)
 {
-    require(step,
+    REQUIRE(step,
             !sim_roster_find_name(step->before, SIM_STANDING_MACHINE, entry->name) &&
                 !sim_roster_find_name(step->before, SIM_STANDING_CLIENT, entry->name),
             entry, "that name is taken");
@@ -198,23 +199,23 @@ static void invite(struct step *step, const struct sim_entry *invitation)
         invitation->role == ZN_ROLE_DEFAULT ? "" : zmqnet_role_name(invitation->role);
     const struct span clocks = read_clocks(step->since_us);
     int64_t issued_s = (int64_t)invitation->issued_s;
-    require(step, was_asked(SIM_OPERATION_INVITE, role, false), invitation, "nobody asked for it");
-    require(step, clocks.from_s <= issued_s && issued_s <= clocks.to_s, invitation,
+    REQUIRE(step, was_asked(SIM_OPERATION_INVITE, role, false), invitation, "nobody asked for it");
+    REQUIRE(step, clocks.from_s <= issued_s && issued_s <= clocks.to_s, invitation,
             "no clock has shown that time");
-    require(step, !invitation->admitted, invitation, "that invitation is new");
+    REQUIRE(step, !invitation->admitted, invitation, "that invitation is new");
     sim_roster_add(&step->expected, invitation);
 }
 
 static void admit(struct step *step, const struct sim_entry *joiner)
 {
     const struct sim_key *key = joiner->key;
-    require(step, key->invitation && strcmp(key->host->name, joiner->name) == 0, joiner,
+    REQUIRE(step, key->invitation && strcmp(key->host->name, joiner->name) == 0, joiner,
             "no machine of that name has asked to join with that key");
     const struct sim_entry *found = sim_roster_find(step->before, key->invitation);
-    require(step, found && found->standing == SIM_STANDING_INVITATION, joiner,
+    REQUIRE(step, found && found->standing == SIM_STANDING_INVITATION, joiner,
             "its token is cancelled, or is of another cluster");
-    require(step, !found->admitted, joiner, "its token was already used");
-    require(step, sim_admission_expiry(found, step->since_us) != SIM_EXPIRY_CERTAIN, joiner,
+    REQUIRE(step, !found->admitted, joiner, "its token was already used");
+    REQUIRE(step, sim_admission_expiry(found, step->since_us) != SIM_EXPIRY_CERTAIN, joiner,
             "its token has expired");
     require_free_name(step, joiner);
 
@@ -231,14 +232,14 @@ static void admit(struct step *step, const struct sim_entry *joiner)
 static void promote(struct step *step, const struct sim_entry *machine)
 {
     const auto stored = &last_stores[machine->key->host->number];
-    require(step, stored->epoch == step->before->epoch && stored->version >= step->before->version,
+    REQUIRE(step, stored->epoch == step->before->epoch && stored->version >= step->before->version,
             machine, "that machine has not stored the previous version");
     set_phase(step, machine->name, ZN_MACHINE_SETTLED);
 }
 
 static void begin_removal(struct step *step, const struct sim_entry *machine)
 {
-    require(step, was_asked(SIM_OPERATION_REMOVE, machine->name, false), machine,
+    REQUIRE(step, was_asked(SIM_OPERATION_REMOVE, machine->name, false), machine,
             "nobody asked for its removal");
     set_phase(step, machine->name, ZN_MACHINE_LEAVING);
 }
@@ -246,9 +247,9 @@ static void begin_removal(struct step *step, const struct sim_entry *machine)
 static void remove_stolen(struct step *step, const struct sim_entry *old,
                           const struct sim_entry *replacement)
 {
-    require(step, was_asked(SIM_OPERATION_REMOVE, old->name, true), replacement,
+    REQUIRE(step, was_asked(SIM_OPERATION_REMOVE, old->name, true), replacement,
             "nobody has reported a theft");
-    require(step, !replacement->key->has_secret, replacement, "that key can still be used");
+    REQUIRE(step, !replacement->key->has_secret, replacement, "that key can still be used");
     retire_machine(step, old->name);
     struct sim_entry machine = *old;
     machine.key = replacement->key;
@@ -259,12 +260,12 @@ static void remove_stolen(struct step *step, const struct sim_entry *old,
 
 static void add_key(struct step *step, const struct sim_entry *old, const struct sim_entry *added)
 {
-    require(step, was_asked(SIM_OPERATION_ROTATE, old->name, false), added,
+    REQUIRE(step, was_asked(SIM_OPERATION_ROTATE, old->name, false), added,
             "nobody asked for a rotation");
-    require(step, added->key->host && added->key->host == old->key->host, added,
+    REQUIRE(step, added->key->host && added->key->host == old->key->host, added,
             "that machine has not stored the secret");
-    require(step, old->phase < ZN_MACHINE_LEAVING, added, "that machine is being removed");
-    require(step, count(step->before, SIM_STANDING_MACHINE, old->name) == 1, added,
+    REQUIRE(step, old->phase < ZN_MACHINE_LEAVING, added, "that machine is being removed");
+    REQUIRE(step, count(step->before, SIM_STANDING_MACHINE, old->name) == 1, added,
             "that machine already has two keys");
     struct sim_entry machine = *old;
     machine.key = added->key;
@@ -275,13 +276,13 @@ static void end_rotation(struct step *step, const struct sim_entry *old)
 {
     const struct sim_entry *kept =
         sim_roster_find_name(step->after, SIM_STANDING_MACHINE, old->name);
-    require(step, kept->key->was_used, kept, "that machine has not switched to it");
+    REQUIRE(step, kept->key->was_used, kept, "that machine has not switched to it");
     retire_key(step, old);
 }
 
 static void grant(struct step *step, const struct sim_entry *client)
 {
-    require(step,
+    REQUIRE(step,
             was_asked(SIM_OPERATION_GRANT, client->name, false) &&
                 client->right == ZMQNET_RIGHT_SEND,
             client, "nobody asked for that grant");

@@ -60,7 +60,7 @@ enum sim_revert {
 enum sim_closure {
     SIM_CLOSURE_AT_ONE,
     SIM_CLOSURE_IN_REMOVAL,      /* of a running machine, which must be refused */
-    SIM_CLOSURE_BEFORE_RECOVERY, /* during the removal of a dead machine, which a recovery follows */
+    SIM_CLOSURE_BEFORE_RECOVERY, /* during the removal of a dead machine, before a recovery */
     SIM_CLOSURE_IN_RECOVERY,
     SIM_CLOSURE_BEFORE_RESTORE, /* the log is new at its machine, and starts from a backup */
 };
