@@ -10,16 +10,10 @@ static struct stop {
     uint64_t log_id, term, at_us;
 } stops[SIM_PLAIN_LOGS_MAX];
 
-/* An excuse must be committed, so it needs the other replicas. */
+/* The leader must commit the excuse of its term, so it needs the other replicas. */
 static bool is_only_disturbance(const struct sim_host *host, uint64_t since_us)
 {
-    bool is_deploy = sim_world.recipe.action == SIM_DO_ROLLING_RESTART ||
-                     sim_world.recipe.action == SIM_DO_UPGRADE;
-    /* SIGTERM waits for a second. The excuse may wait for two earlier commits of several syncs. */
-    bool is_disk_too_slow = sim_world.plan->sync_us >= 200 * ZN_MS;
-    if ((sim_world.in_recipe && !is_deploy) || is_disk_too_slow ||
-        sim_plan_strains_link(sim_world.plan) ||
-        sim_is_excused(SIM_CLAUSE_CLEAN_STOP, nullptr, since_us))
+    if (sim_is_excused(SIM_CLAUSE_CLEAN_STOP, nullptr, since_us))
         return false;
     SIM_EACH_REPLICA (other) {
         bool has_served = sim_process_runs(other->now.process) && !other->now.terminate &&
@@ -32,15 +26,14 @@ static bool is_only_disturbance(const struct sim_host *host, uint64_t since_us)
 
 void sim_work_note_stop(const struct sim_host *host)
 {
-    if (!sim_uses_core() || !sim_process_runs(host->now.process) ||
-        !is_only_disturbance(host, sim_now_us()))
+    if (!sim_uses_core() || !sim_process_runs(host->now.process))
         return;
     for (unsigned number = 0; number < host->now.logs_n; number++) {
         const struct sim_host_log *log = &host->logs[number];
         bool is_healthy = log->now.told_term != 0;
         SIM_EACH_REPLICA (other)
             is_healthy &= !other->listing.listed || other->logs[number].now.is_ready;
-        if (is_healthy)
+        if (is_healthy && is_only_disturbance(host, sim_now_us()))
             stops[number] = (struct stop){host, sim_work_replica_of(log)->execution.request.log_id,
                                           log->now.told_term, sim_now_us()};
     }
