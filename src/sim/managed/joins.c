@@ -50,11 +50,21 @@ static bool has_presented(const struct sim_host *host, const struct sim_key *tok
     return false;
 }
 
+/* Any single machine may still lack the latest invitation. */
+static const struct sim_roster *latest_roster(void)
+{
+    const struct sim_roster *latest = sim_documents_roster(sim_fleet_any(nullptr));
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && sim_documents_at(host).version > latest->version)
+            latest = sim_documents_roster(host);
+    return latest;
+}
+
 /* Returns the key of a random token that is used, cancelled or deleted, or NULL. It prefers the
  * tokens that the host has presented before, unless `avoids_own` is set. */
 static const struct sim_key *choose_void_token(const struct sim_host *host, bool avoids_own)
 {
-    const struct sim_roster *roster = sim_documents_roster(sim_fleet_any(nullptr));
+    const struct sim_roster *roster = latest_roster();
     const struct sim_key *chosen = nullptr;
     uint32_t n = 0;
     for (const struct sim_key *key = sim_keyring_newest(); key; key = key->next) {
