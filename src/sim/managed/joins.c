@@ -96,8 +96,11 @@ static struct invitation with_key(struct invitation invitation, const struct sim
 static void take_refusal(const struct sim_host *host, const struct invitation *invitation,
                          const struct zmqnet_diag *refusal)
 {
-    if (refusal->code != ZMQNET_ESECURITY ||
-        expiry_of(invitation, invitation->asked_us) == SIM_EXPIRY_NONE)
+    bool may_have_expired = refusal->code == ZMQNET_ESECURITY &&
+                            expiry_of(invitation, invitation->asked_us) != SIM_EXPIRY_NONE;
+    bool may_lack_service = refusal->code == ZMQNET_ECONFIG &&
+                            sim_is_excused(SIM_CLAUSE_SERVICES, nullptr, invitation->asked_us);
+    if (!may_have_expired && !may_lack_service)
         SIM_FAIL(CLUSTER, host, "a valid token is refused with %s: %s",
                  zmqnet_error_name(refusal->code), refusal->text);
     struct sim_operation op = {.kind = SIM_OPERATION_REMOVE, .name = host->name};

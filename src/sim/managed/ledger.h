@@ -22,7 +22,8 @@ struct sim_call {
     struct sim_host *caller; /* NULL for a thief */
     const struct sim_credential *credential;
     uint64_t begun_us;
-    unsigned log; /* of an append */
+    unsigned log;   /* of an append */
+    bool was_ready; /* the caller is a machine of the cluster, whose log was ready */
     bool is_never_applied;
     uint64_t last_link; /* the newest link that ends with this append, or 0 */
     bool is_in_acknowledged_list;

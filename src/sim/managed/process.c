@@ -15,6 +15,7 @@
 
 #define LISTEN "0.0.0.0"
 #define GRACE_MS 1000
+#define CLOSING_US (10 * ZN_SECOND)
 #define POLL_US (200 * ZN_MS)
 
 /* ---- what the library reports ---- */
@@ -83,6 +84,15 @@ static void end_with(struct sim_host *host, int rc, const struct zmqnet_diag *di
     sim_service_terminate(host);
 }
 
+static void poll_log(struct sim_host_log *log)
+{
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(log->raft, &status, sizeof status);
+    bool leads = log->host->listing.listed && strcmp(status.leader, log->host->name) == 0;
+    log->leads_term = leads ? status.term : 0;
+    log->now.is_ready = status.ready;
+}
+
 static void poll_machine(struct sim_host *host)
 {
     enum zmqnet_cluster_state state;
@@ -92,12 +102,8 @@ static void poll_machine(struct sim_host *host)
         note_state(host, state);
     else if (!host->now.service) /* otherwise zmqnet_service_run() has to notice the error */
         end_with(host, rc, &diag);
-    if (!host->logs[0].raft)
-        return;
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(host->logs[0].raft, &status, sizeof status);
-    bool leads = host->listing.listed && strcmp(status.leader, host->name) == 0;
-    host->logs[0].leads_term = leads ? status.term : 0;
+    for (unsigned log = 0; log < host->now.logs_n; log++)
+        poll_log(&host->logs[log]);
 }
 
 /* ---- main() ---- */
@@ -233,7 +239,10 @@ void *sim_managed_host_main(void *arg)
     sim_product_drain(host);
     if (rc == 0 && !host->now.service && sim_one_in(2))
         zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
+    if (host->is_replica && host->listing.listed)
+        sim_excuse(SIM_REASON_CLOSING, host, sim_now_us() + CLOSING_US);
     sim_product_close(host);
+    sim_excuse_end(SIM_REASON_CLOSING, host);
     sim_service_check_leaks();
     return NULL;
 }

@@ -180,6 +180,10 @@ void sim_managed_check_result(const zmqnet_result *result, void *arg)
     struct sim_last_append *last = &sim_site_of(call->caller)->appends[call->log];
     struct reply reply;
     note_end(call, "append", result->status);
+    if (!sim_is_excused(SIM_CLAUSE_CALLS, call->caller, call->begun_us) && call->was_ready &&
+        result->status != 0)
+        SIM_FAIL(AVAILABILITY, call->caller, "log %u: call %" PRIu64 " ends as %s, without a fault",
+                 call->log, call->id, zmqnet_error_name(result->status));
     if (result->status == ZMQNET_EUNKNOWN || result->status == ZMQNET_EREPLY)
         return;
     if (result->status != 0 || result->code == ZMQNET_CODE_NOT_YET) {
@@ -215,6 +219,7 @@ void sim_managed_call(struct sim_host *host)
     const unsigned logs_n = host->now.logs_n;
     const bool is_broadcast = logs_n == 0 || sim_one_in(3);
     call->log = is_broadcast ? 0 : sim_random_below(logs_n);
+    call->was_ready = host->listing.listed && host->logs[call->log].now.is_ready;
     int rc;
     if (is_broadcast)
         rc = zmqnet_broadcast_async(node, &call->id, sizeof call->id, &to_all, check_receipt, call);

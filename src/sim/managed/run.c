@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "base/units.h"
+#include "sim/availability.h"
 #include "sim/managed/gate.h"
 #include "sim/managed/managed.h"
 #include "sim/managed/operations.h"
@@ -173,6 +174,8 @@ static void *console_main(void *unused)
 
     sim_managed_settle();
     sim_work_await_all();
+    sim_availability_await_calm();
+    sim_managed_await_appends(sim_fleet_any(NULL));
     sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_CALL}, sim_fleet_any(NULL));
     SIM_EACH_HOST (host)
         sim_service_stop(host);
