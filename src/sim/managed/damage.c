@@ -265,7 +265,7 @@ void sim_managed_lose_disk(struct sim_host *host, bool may_create)
     uint64_t lost_us = sim_now_us();
     sim_service_start(host);
     sim_sleep(NOTICED_US);
-    if (site->append.begun_us >= lost_us || site->broadcast.begun_us >= lost_us)
+    if (site->appends[0].begun_us >= lost_us || site->broadcast.begun_us >= lost_us)
         SIM_FAIL(ONE_LOG, host, "has lost its key, but acknowledges a call");
     sim_managed_write_off(host);
     sim_excuse_end(SIM_REASON_WRONG_START, host);

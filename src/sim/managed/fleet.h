@@ -44,11 +44,8 @@ struct sim_site {
     enum zmqnet_cluster_state state; /* at the last poll */
     uint64_t polled_us;
 
-    /* The last append and the last broadcast of this host that have succeeded. */
-    union {
-        struct sim_last_append append;
-        struct sim_last_append appends[SIM_MANAGED_LOGS_MAX];
-    };
+    /* The last append to each log and the last broadcast of this host that have succeeded. */
+    struct sim_last_append appends[SIM_MANAGED_LOGS_MAX];
     struct {
         uint64_t begun_us;
         uint32_t acks_needed;

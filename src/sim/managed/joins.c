@@ -229,7 +229,7 @@ static void check_unchanged(struct sim_host *host, uint64_t own_log_id)
     if (*site->token)
         start_with_token(host, "", false);
     sim_managed_await_calls(host);
-    if (own_log_id != 0 && site->append.log_id != own_log_id)
+    if (own_log_id != 0 && site->appends[0].log_id != own_log_id)
         SIM_FAIL(CLUSTER, host, "has another log after a join that was refused");
 }
 
@@ -246,7 +246,7 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
     bool is_running = how == SIM_JOIN_RUNNING || how == SIM_JOIN_RUNNING_WITH_DATA;
     bool is_fenced = site->fenced_us != 0;
     begin_join(host);
-    site->append.log_id = 0;
+    site->appends[0].log_id = 0;
     if (is_fenced && is_running)
         site->token[0] = '\0';
     if (!is_fenced && how != SIM_JOIN_AT_OPEN)
@@ -271,7 +271,7 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
     sim_managed_take_break();
     uintptr_t writer = sim_thread_start(start_writing, host);
     bool sets_aside = false;
-    uint64_t own_log_id = site->append.log_id;
+    uint64_t own_log_id = site->appends[0].log_id;
     for (;;) {
         const struct zmqnet_diag refusal = present(host, &invitation, is_running, sets_aside);
         if (refusal.code == 0)
@@ -289,8 +289,8 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
             invitation = invite(role);
         }
     }
-    if (site->append.log_id != sim_fleet.log_id)
-        own_log_id |= site->append.log_id;
+    if (site->appends[0].log_id != sim_fleet.log_id)
+        own_log_id |= site->appends[0].log_id;
     if (own_log_id != 0 && !sets_aside)
         SIM_FAIL(CLUSTER, host, "has joined without consent, although it has acknowledged writes");
     sim_thread_join(writer);

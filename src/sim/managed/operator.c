@@ -140,8 +140,8 @@ static void check_calls(struct sim_host *host, uint64_t since_us)
         sim_managed_await_calls(host);
     }
     if (sim_fleet.log_id == 0)
-        sim_fleet.log_id = site->append.log_id;
-    if (site->append.log_id != sim_fleet.log_id)
+        sim_fleet.log_id = site->appends[0].log_id;
+    if (site->appends[0].log_id != sim_fleet.log_id)
         SIM_FAIL(ONE_LOG, host, "appends to another log than the rest of its cluster");
     if (sim_fleet_count_served_logs(host) > 1)
         check_second_log(host);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/managed/promises.h"
 
+#include <string.h>
+
 #include "sim/managed/admission.h"
 #include "sim/managed/documents.h"
 #include "sim/verdict.h"
@@ -74,11 +76,23 @@ static void check_removed(const struct sim_operation *operation, const struct si
                      sim_entry_text(old).text);
 }
 
+/* A machine that has removed itself learns the last version from another machine, and need not have
+ * stored it. */
+static const struct sim_host *best_informed(const struct sim_host *best)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && sim_documents_at(host).version > sim_documents_at(best).version)
+            best = host;
+    return best;
+}
+
 void sim_promises_check(const struct sim_operation *operation, const struct sim_host *host,
                         const struct sim_roster *before)
 {
-    const struct sim_roster *now = sim_documents_roster(host);
-    if (!now) /* the machine is fenced, as it is after it has removed itself */
+    const bool has_left =
+        operation->kind == SIM_OPERATION_REMOVE && strcmp(operation->name, host->name) == 0;
+    const struct sim_roster *now = sim_documents_roster(has_left ? best_informed(host) : host);
+    if (!now) /* the machine is fenced */
         return;
     if (operation->kind == SIM_OPERATION_INVITE)
         check_invited(operation, host);

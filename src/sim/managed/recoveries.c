@@ -91,7 +91,7 @@ struct sim_backup sim_managed_back_up(struct sim_host *host, bool is_of_all_logs
         sim_operation_finish(
             &(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = backup.path}, host);
     sim_managed_await_calls(host);
-    backup.later = sim_site_of(host)->append.link;
+    backup.later = sim_site_of(host)->appends[0].link;
     sim_managed_take_break();
     return backup;
 }
@@ -160,7 +160,7 @@ static bool begin_epoch(const struct recovery *recovery)
 
 static void check_contains(const struct sim_host *host, uint64_t floor)
 {
-    uint64_t lost_n = sim_ledger_count_lost(floor, sim_site_of(host)->append.link);
+    uint64_t lost_n = sim_ledger_count_lost(floor, sim_site_of(host)->appends[0].link);
     if (lost_n > 0)
         SIM_FAIL(LINEARIZABLE, host, "its recovery has lost %" PRIu64 " acknowledged appends",
                  lost_n);
@@ -178,13 +178,13 @@ static void *recover(void *arg)
     sim_managed_await_calls(host);
     if (!sim_fleet_has_log())
         return NULL;
-    if (site->append.log_id == recovery->old_log_id)
+    if (site->appends[0].log_id == recovery->old_log_id)
         SIM_FAIL(CLUSTER, host, "has recovered, but still appends to the previous log");
 
     check_contains(host, terms->floor);
     if (terms->backup) {
         check_contains(host, terms->backup->floor);
-        if (sim_ledger_count_lost(terms->backup->later, site->append.link) == 0)
+        if (sim_ledger_count_lost(terms->backup->later, site->appends[0].link) == 0)
             SIM_FAIL(CLUSTER, host, "has recovered from a backup, but still has later appends");
     } else if (recovery->has_two_voters && !terms->is_reverted) {
         check_contains(host, sim_ledger_floor(recovery->old_log_id));
@@ -198,7 +198,7 @@ static void *recover(void *arg)
 
 static void follow_survivor(const struct sim_host *survivor, uint32_t dropped)
 {
-    sim_fleet.log_id = sim_site_of(survivor)->append.log_id;
+    sim_fleet.log_id = sim_site_of(survivor)->appends[0].log_id;
     SIM_EACH_REPLICA (host)
         if (is_in(dropped, host))
             sim_credential_revoke(sim_site_of(host)->credential);

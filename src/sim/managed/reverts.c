@@ -70,7 +70,7 @@ static void replace_stranger(struct sim_host *host)
     uint64_t started_us = sim_now_us();
     site->is_probed = true;
     sim_sleep(NOTICED_US);
-    if (site->append.begun_us >= started_us && site->append.log_id != sim_fleet.log_id)
+    if (site->appends[0].begun_us >= started_us && site->appends[0].log_id != sim_fleet.log_id)
         SIM_FAIL(ONE_LOG, host, "was reverted, and appends to a previous log");
     sim_managed_write_off(host);
 }
