@@ -7,6 +7,7 @@
 #include "cluster/state.h"
 #include "disk/files/datadir.h"
 #include "disk/files/inspect.h"
+#include "disk/files/manifest.h"
 #include "disk/files/names.h"
 #include "os/file.h"
 #include "os/fs.h"
@@ -295,6 +296,21 @@ int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct
         if (!may_have_begun(log_dir, names->at[i]))
             memmove(names->at[i], names->at[--names->n], sizeof *names->at);
     return rc;
+}
+
+void zn_machine_list_manifest(const char *log_dir, struct zn_log_names *names)
+{
+    struct zn_manifest_entries entries = {};
+    struct zn_manifest manifest;
+    struct zn_mirror mirror;
+    struct zn_fault fault;
+    names->n = 0;
+    int fd = zn_fs_open(AT_FDCWD, log_dir, O_RDONLY | O_DIRECTORY);
+    if (fd >= 0 && zn_manifest_read(fd, &mirror, &manifest, &entries, &fault) == 0)
+        for (size_t i = 0; i < entries.n; i++)
+            zn_log_names_add(names, entries.at[i].log);
+    zn_manifest_entries_free(&entries);
+    zn_fs_close(&fd);
 }
 
 /* Files that cannot be read count as data. Opening the machine then reports them. */

@@ -68,6 +68,8 @@ int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct
 /* The same for the logs that have a backup in `recovery_dir`. */
 int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
                             struct zmqnet_diag *diag);
+/* Lists the logs that the manifest of `log_dir` names, or none if it cannot be read. */
+void zn_machine_list_manifest(const char *log_dir, struct zn_log_names *names);
 /* Returns false if the directory has a file that no log has created, or cannot be listed. */
 bool zn_machine_has_only_own_files(const char *log_dir);
 

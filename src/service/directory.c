@@ -11,7 +11,6 @@
 #include "base/shard_name.h"
 #include "cluster/directory.h"
 #include "disk/files/io.h"
-#include "disk/files/manifest.h"
 #include "disk/files/names.h"
 #include "mesh/peers/load.h"
 #include "mesh/peers/peers.h"
@@ -171,18 +170,12 @@ int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names 
 /* A log whose subdirectory was lost is still in the manifest. It is damaged, and not new. */
 static void add_logs_of_manifest(const char *dir, struct zn_service_names *stored)
 {
-    struct zn_manifest_entries entries = {};
-    struct zn_manifest manifest;
-    struct zn_mirror mirror;
-    struct zn_fault fault;
+    struct zn_log_names listed;
     struct zmqnet_diag unread;
-    int fd = zn_fs_open(AT_FDCWD, zn_path_in(dir, ZN_MACHINE_LOGS).text, O_RDONLY | O_DIRECTORY);
-    if (fd >= 0 && zn_manifest_read(fd, &mirror, &manifest, &entries, &fault) == 0)
-        for (size_t i = 0; i < entries.n; i++)
-            if (!has_name(stored, entries.at[i].log))
-                (void)zn_service_names_add(stored, entries.at[i].log, &unread);
-    zn_manifest_entries_free(&entries);
-    zn_fs_close(&fd);
+    zn_machine_list_manifest(zn_path_in(dir, ZN_MACHINE_LOGS).text, &listed);
+    for (size_t i = 0; i < listed.n; i++)
+        if (!has_name(stored, listed.at[i]))
+            (void)zn_service_names_add(stored, listed.at[i], &unread);
 }
 
 int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
