@@ -29,6 +29,7 @@ FAULTS = [
     ("clang-tidy", "bench/a.c", '#include "absent.h"\n', "file not found"),
     ("ruff", "tests/test_a.py", UNUSED_PY, "F401"),
     ("ruff", "scripts/a-script", f"#!/usr/bin/env python3\n{UNUSED_PY}", "F401"),
+    ("ruff", "scripts/upgrade-0.6", f"#!/usr/bin/env -S uv run\n{UNUSED_PY}", "F401"),
     ("mypy", "examples/a.py", UNTYPED_PY, "no-untyped-def"),
     ("mypy", "scripts/a-script", f"#!/usr/bin/env python3\n{UNTYPED_PY}", "no-untyped-def"),
     ("eslint", "sdk/tests/a.mjs", UNUSED_JS, "no-unused-vars"),
@@ -110,6 +111,29 @@ def test_older_files_are_ignored_even_if_new_files_use_them(repository):
     )
     done = repository.lint()
     assert done.code == 0 and done.out.count("passed (1 checked)") == 5, done
+
+
+@pytest.mark.parametrize(
+    "name, comment, text",
+    [
+        ("a.c", "//", "NOLINTBEGIN(misc-redundant-expression)"),
+        ("a.c", "//", "NOLINT"),
+        ("a.py", "#", "ruff: noqa"),
+        ("a.py", "#", "mypy: ignore-errors"),
+        ("a.mjs", "//", "eslint-disable-next-line"),
+        ("a.mjs", "//", "@ts-nocheck"),
+    ],
+)
+def test_a_blanket_suppression_is_rejected(repository, name, comment, text):
+    repository.write({name: f"{comment} {text}\n"})
+    done = repository.lint()
+    assert done.code == 1 and f"{name}:1: this suppresses too much" in done.out, done
+
+
+def test_a_script_for_node_needs_an_extension(repository):
+    repository.write({"scripts/a-script": "#!/usr/bin/env node\n"})
+    done = repository.lint()
+    assert done.code == 1 and "Add .mjs to its name" in done.out, done
 
 
 def test_tests_need_no_types(repository):
