@@ -4,9 +4,6 @@
 #include <inttypes.h>
 
 #include "base/units.h"
-#include "sim/deployment.h"
-#include "sim/kernel/disk.h"
-#include "sim/kernel/memory.h"
 #include "sim/managed/ledger.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
@@ -156,31 +153,11 @@ static void close_in_recovery(struct sim_host *host)
 
 /* ---- at a machine with a cluster of its own ---- */
 
-static void start_outsider(struct sim_host *host)
-{
-    sim_managed_wipe(host);
-    host->omits_log = true;
-    sim_site_of(host)->creates = true;
-    sim_site_of(host)->makes_calls = true;
-    sim_service_start(host);
-    sim_managed_await_calls(host);
-}
-
 static void recover_outsider(struct sim_host *host)
 {
     struct sim_operation recovery = {.kind = SIM_OPERATION_RECOVER, .path = back_up(host, 0)};
     sim_operation_finish(&recovery, host);
     await_machine(host);
-}
-
-static void copy_backup(const struct sim_host *from, const char *path, const struct sim_host *to)
-{
-    const struct sim_inode *original = sim_disk_find(from->machine->disk, path);
-    void *data = sim_alloc((size_t)original->bytes);
-    const size_t bytes = sim_file_read(original, data, (size_t)original->bytes, 0);
-    const struct sim_path copy = sim_path_of_backup(SECOND);
-    sim_file_write(sim_disk_replace(to->machine->disk, copy.text, false), data, bytes, 0);
-    sim_free(data);
 }
 
 /* The failed start leaves a subdirectory for the log, which must not count as its data. */
@@ -201,12 +178,11 @@ static void mistype_restore(struct sim_host *host)
 /* A machine that has recovered gets a further service, with the data of another installation. */
 static void restore_new_service(struct sim_host *source)
 {
-    static struct sim_path restored;
     struct sim_host *host = sim_managed_outsider(source);
     struct sim_site *site = sim_site_of(host);
     const uint64_t floor = sim_ledger_floor(sim_fleet.second.log_id);
-    copy_backup(source, back_up(source, SECOND), host);
-    start_outsider(host);
+    sim_managed_copy_backup(source, back_up(source, SECOND), host);
+    sim_managed_start_outsider(host, true);
     recover_outsider(host);
     if (!sim_one_in(4))
         mistype_restore(host);
@@ -214,8 +190,7 @@ static void restore_new_service(struct sim_host *source)
         deploy(host, true);
         recover_outsider(host);
     }
-    restored = sim_path_of_backup(SECOND);
-    site->restore = restored.text;
+    site->restore = SIM_COPIED_BACKUP;
     deploy(host, false);
     sim_managed_await_calls(host);
     const uint64_t lost_n = sim_ledger_count_lost(floor, site->appends[SECOND].link);

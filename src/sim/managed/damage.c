@@ -302,6 +302,11 @@ static void damage_alone(struct sim_host *host)
     const uint64_t damaged_us = sim_now_us();
     sim_managed_aim_fault(host);
     start_and_repair_disk(host);
+    if (sim_one_in(2)) { /* the first start may have hidden the damage from the second */
+        sim_sleep(sim_random_below(2 * ZN_SECOND));
+        sim_service_kill(host);
+        sim_service_start(host);
+    }
     if (needs_recovery(host, damaged_us))
         sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .backup = &backup});
     sim_managed_settle();

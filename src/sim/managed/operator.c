@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "base/units.h"
+#include "sim/kernel/memory.h"
 #include "sim/managed/documents.h"
 #include "sim/managed/ledger.h"
 #include "sim/managed/operations.h"
@@ -204,6 +205,26 @@ void sim_managed_wipe(struct sim_host *host)
     host->disks_lost++;
     host->omits_log = false;
     *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};
+}
+
+void sim_managed_start_outsider(struct sim_host *host, bool omits_log)
+{
+    sim_managed_wipe(host);
+    host->omits_log = omits_log;
+    sim_site_of(host)->creates = true;
+    sim_site_of(host)->makes_calls = true;
+    sim_service_start(host);
+    sim_managed_await_calls(host);
+}
+
+void sim_managed_copy_backup(const struct sim_host *from, const char *path,
+                             const struct sim_host *to)
+{
+    const struct sim_inode *original = sim_disk_find(from->machine->disk, path);
+    void *data = sim_alloc((size_t)original->bytes);
+    size_t bytes = sim_file_read(original, data, (size_t)original->bytes, 0);
+    sim_file_write(sim_disk_replace(to->machine->disk, SIM_COPIED_BACKUP, false), data, bytes, 0);
+    sim_free(data);
 }
 
 void sim_managed_unlist(struct sim_host *host)

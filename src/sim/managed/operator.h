@@ -5,6 +5,8 @@
 
 #include "sim/managed/fleet.h"
 
+#define SIM_COPIED_BACKUP "/etc/backup"
+
 /* Waits for at most the `for` of the recipe's step. */
 void sim_managed_take_break(void);
 /* May arrange a fault for the next moment, at `host` or at other machines, if the plan has
@@ -26,6 +28,11 @@ void sim_managed_await_fence(struct sim_host *host);
 void sim_managed_leave_foreign_file(const struct sim_host *host);
 /* Stops the host, and gives it an empty disk. */
 void sim_managed_wipe(struct sim_host *host);
+/* Wipes a machine outside of the cluster, and waits until it serves in a cluster of its own. */
+void sim_managed_start_outsider(struct sim_host *host, bool omits_log);
+/* Copies a file to SIM_COPIED_BACKUP at `to`, where no fault and no wipe affects it. */
+void sim_managed_copy_backup(const struct sim_host *from, const char *path,
+                             const struct sim_host *to);
 /* Takes the host out of the operator's cluster. */
 void sim_managed_unlist(struct sim_host *host);
 /* Wipes a machine that the other voters can spare, and removes it from the cluster. */

@@ -344,10 +344,24 @@ static void try_corrupt_backup(struct sim_host *host)
     sim_managed_settle();
 }
 
+static void try_foreign_backup(struct sim_host *host)
+{
+    static const char path[] = "/data/foreign";
+    struct sim_host *outsider = sim_managed_outsider(host);
+    sim_managed_start_outsider(outsider, false);
+    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = path},
+                         outsider);
+    sim_managed_copy_backup(outsider, path, host);
+    sim_managed_wipe(outsider);
+    check_refusal(host, SIM_COPIED_BACKUP, "its backup is of another installation");
+}
+
 static uint32_t recover_once(struct sim_host *host, enum sim_recovery how)
 {
     struct sim_backup backup;
     struct sim_recovery_terms terms = {.survivor = host};
+    if (sim_fleet_has_log() && sim_fleet_count_machines() > 1 && sim_one_in(4))
+        try_foreign_backup(host);
     if (how == SIM_RECOVERY_FROM_BACKUP) {
         if (sim_one_in(3))
             try_corrupt_backup(host);
