@@ -30,7 +30,7 @@ def test_a_printed_plan_is_the_same_run(tmp_path, seed):
     assert first.stdout.startswith("# A variation of the plan ") == (seed == 1)
     (tmp_path / "plan").write_text(first.stdout.partition("\n\n")[0])
     assert trace(simulate("run", tmp_path / "plan", "--verbose")) == trace(first)
-    assert trace(simulate("run", tmp_path / "plan", "--seed", "5")) != trace(first)
+    assert trace(simulate("run", tmp_path / "plan", "--seed", "77")) != trace(first)
 
 
 @pytest.mark.limit(120)
