@@ -231,7 +231,7 @@ static void admit(struct step *step, const struct sim_entry *joiner)
 
 static void promote(struct step *step, const struct sim_entry *machine)
 {
-    const auto stored = &last_stores[machine->key->host->number];
+    auto stored = &last_stores[machine->key->host->number];
     REQUIRE(step, stored->epoch == step->before->epoch && stored->version >= step->before->version,
             machine, "that machine has not stored the previous version");
     set_phase(step, machine->name, ZN_MACHINE_SETTLED);
