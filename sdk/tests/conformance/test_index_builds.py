@@ -194,7 +194,7 @@ def test_an_index_is_dropped_when_no_member_declares_it(mesh, language):
         assert len(cluster.schema()["indexes"]) == 1
         cluster.restart(name, OLD).ready()
         items.write_around(ROWS_N)
-    assert cluster.schema()["indexes"] == []
+    wait_until(lambda: cluster.schema()["indexes"] == [], 60, "the leader drops the index")
 
     rows_n = cluster.client.query(op.size("items"))
     # The other three records are the schema, the manifest and their revision.
