@@ -90,7 +90,7 @@ static void join_without_log(struct sim_host *host)
 {
     struct sim_site *site = sim_site_of(host);
     sim_managed_wipe(host);
-    if (sim_one_in(2)) {
+    if (!sim_one_in(4)) {
         site->creates = true;
         sim_service_start(host);
         await_machine(host);
@@ -108,7 +108,8 @@ static void try_removal(struct sim_host *host)
 {
     close_everywhere();
     sim_managed_settle();
-    if (sim_count_role(ZMQNET_ROLE_MEMBER) < 2 + sim_random_below(2))
+    if (sim_count_role(ZMQNET_ROLE_MEMBER) < 3 ||
+        (sim_fleet_count_machines() < SIM_MANAGED_MACHINES_MAX && sim_one_in(2)))
         join_without_log(sim_managed_outsider(host));
     sim_nemesis_suspend();
     sim_managed_settle();
@@ -138,7 +139,7 @@ static void close_in_recovery(struct sim_host *host)
         struct sim_operation recovery = {.kind = SIM_OPERATION_RECOVER, .path = back_up(host, 0)};
         sim_nemesis_suspend();
         deploy(host, true);
-        sim_managed_settle();
+        await_machine(host); /* the second log may have lost its majority */
         expect_refusal(&recovery, host, ZMQNET_ECONFIG, "a recovery");
         sim_nemesis_resume();
         deploy(host, false);
