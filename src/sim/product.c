@@ -71,8 +71,8 @@ void sim_product_drain(struct sim_host *host)
         if (!host->logs[log].now.pool)
             continue;
         zn_task_pool_stop(host->logs[log].now.pool);
-        sim_excuse(SIM_REASON_RESTART, nullptr,
-                   sim_now_us()); /* the drain may have taken seconds */
+        /* The drain may have taken seconds. */
+        sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
     }
 }
 

@@ -116,7 +116,8 @@ static struct zmqnet_raft_options log_options(struct sim_host_log *log)
     return options;
 }
 
-/* Like most users, the operator gives the service no name, and does not tell it to create. */
+/* Like most users, the operator gives the service no name. A service creates a cluster by default,
+ * so the operator forbids that at a machine that is meant neither to create nor to join. */
 static int open_service(struct sim_host *host, const struct zmqnet_options *options,
                         struct zmqnet_diag *diag)
 {
@@ -161,7 +162,8 @@ static int open_machine(struct sim_host *host, struct zmqnet_options *options,
     /* A machine stops serving before it stores its fence, so a crash may make it forget. */
     if (!site->has_stored_fence)
         site->fenced_us = 0;
-    for (unsigned log = sim_world.plan->service_open; rc == 0 && log < host->now.logs_n; log++) {
+    const unsigned opened_n = host->now.service ? 1 : 0;
+    for (unsigned log = opened_n; rc == 0 && log < host->now.logs_n; log++) {
         const struct zmqnet_raft_options further = log_options(&host->logs[log]);
         rc = sim_product_open_log(&host->logs[log], &further, diag);
     }
