@@ -4,6 +4,7 @@ sources = {
   'backup.c': ['cold'],
   'directory.c': ['cold'],
   'driver.c': [],
+  'host.c': ['cold'],
   'open.c': ['cold'],
   'operator.c': ['cold'],
   'pool.c': ['cold'],
