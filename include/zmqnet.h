@@ -113,7 +113,7 @@ extern "C" {
     X(ENOSPACE, -30, "the record store is at its size limit, so nothing was changed")              \
     X(EABORTED, -31, "the transaction failed, so nothing was changed")                             \
     X(ECONFLICT, -32, "the log refuses calls, because another replica has an unrelated log")       \
-    X(ECLUSTER, -33, "the machine is joining a cluster, is recovering, or has left its cluster")   \
+    X(ECLUSTER, -33, "the machine is not set up, is joining or recovering, or has been removed")   \
     X(EREOPEN, -34, "the machine's data was replaced, so its node must be opened again")           \
     X(EHASDATA, -35, "the machine has data, which a join would set aside")
 
@@ -1327,6 +1327,9 @@ struct zmqnet_raft_status {
     /* The kind and the name of the function that was running when the previous process of this
      * replica ended, such as "command sell". It is "" if there was none, and after 24 hours. */
     const char *crash_suspect;
+    /* The replica has no data, has found none at its peers, and must not start the log by itself.
+     * It refuses calls with ZMQNET_ECLUSTER. See `create` in struct zmqnet_raft_options. */
+    bool awaits_set_up;
 };
 
 /* Get the i-th member from the status of a log.

@@ -47,8 +47,9 @@ extern "C" {
 
 struct zmqnet_cluster_options {
     size_t size; /* 0, or sizeof this struct */
-    /* The machine's directory, which is created if it is missing. It contains the machine's key and
-     * the list of members. The program's logs are stored in its subdirectory `log`. */
+    /* The machine's directory, which is created if it is missing. The missing parents of an
+     * absolute path are created only with `create` or `join`. The directory contains the machine's
+     * key and the list of members. The program's logs are stored in its subdirectory `log`. */
     const char *dir;
     /* If `dir` belongs to no cluster and `join` is NULL, create a cluster of one machine. */
     bool create;
@@ -64,6 +65,10 @@ struct zmqnet_cluster_options {
      * is the result of zmqnet_cluster_check(). The callback must not block. May be NULL. */
     void (*on_end)(const struct zmqnet_diag *why, void *arg);
     void *arg;
+    /* If `dir` belongs to no cluster, and neither `create` nor `join` is set, open the machine
+     * anyway. Its logs then start by the rules for `create` in struct zmqnet_raft_options. While
+     * they wait, the machine is in the state NOT_SET_UP. */
+    bool await_set_up;
 };
 
 /* Open the node of a machine in a managed cluster. The program then opens its logs, if it has any,
@@ -81,7 +86,7 @@ struct zmqnet_cluster_options {
  * Returns 0, an error of zmqnet_open() or zmqnet_raft_open(), or:
  * ZMQNET_EINVAL    an option is invalid, or the token is mistyped
  * ZMQNET_ECONFIG   `dir` is in use, belongs to a replica of a peers file, has a machine of another
- *                  name, or has no cluster although neither `create` nor `join` is set
+ *                  name, or has no cluster without `create`, `join` or `await_set_up`
  * Any thread. Blocks while `dir` is read and written, and for up to a second while the machine asks
  * its peers whether it is still a member. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_open(zmqnet_node **node,
@@ -94,12 +99,15 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_open(zmqnet_node **node,
  * JOINING    the machine is presenting its token, or is catching up before it votes
  * MEMBER     the machine belongs to a cluster, which may consist of this machine alone
  * FENCED     the machine was removed, or the cluster has recovered without it. It serves nothing,
- *            keeps its data, and needs a new token */
+ *            keeps its data, and needs a new token
+ * NOT_SET_UP the machine has no data, and serves nothing until zmqnet_cluster_create(), a join or a
+ *            recovery */
 #define ZMQNET_CLUSTER_STATES(X)                                                                   \
     X(UNMANAGED, 0, "unmanaged")                                                                   \
     X(JOINING, 1, "joining")                                                                       \
     X(MEMBER, 2, "member")                                                                         \
-    X(FENCED, 3, "fenced")
+    X(FENCED, 3, "fenced")                                                                         \
+    X(NOT_SET_UP, 4, "not_set_up")
 
 enum zmqnet_cluster_state {
 #define ZMQNET_CLUSTER_STATE_ENUM(name, value, text) ZMQNET_CLUSTER_##name = value,
@@ -137,6 +145,21 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_connect(zmqnet_node **client, const
                                                      struct zmqnet_diag *diag);
 
 /* ---- operations: machines ------------------------------------------------------------------- */
+
+/* Start a new installation: allow the logs that have no data at any replica to start, either empty
+ * or from their option `restore`. Call it once, at one machine. It never changes a log that exists,
+ * so calling it again succeeds. Unlike the other operations, it also works in these cases:
+ * - No replica is running in `dir`. The request is then stored there, for the first start. `dir`
+ *   and its parents are created if they are missing. If root creates them, they get the owner of
+ *   the directory above them. Nothing is stored in a directory that already has data.
+ * - The replica uses a peers file. `dir` is then its data directory, or the directory of its
+ *   service. The function does not wait for the other replicas. Each log starts as soon as all
+ *   replicas that store it are running.
+ * Errors:
+ * ZMQNET_ECONFIG    the replica has the option `replace`, or has no role in any log
+ * ZMQNET_ESTATE     the replica has no data, but knows that its log exists or has existed */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms,
+                                                    struct zmqnet_diag *diag);
 
 /* Create a token with which one machine can join. The token is valid for an hour. Until it is used,
  * it is as valuable as a machine's key.

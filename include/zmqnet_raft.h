@@ -31,9 +31,10 @@
  *
  * Members. The members of a log are the first 7 replicas in the peers file, unless `"log"` or
  * `"logs"` in that file says otherwise. A log is bootstrapped once every replica whose role is not
- * "none" has started with an empty data directory. From then on, the log is available while a
- * majority is running and connected. Witnesses and replicas with the role "none" hold no state, and
- * forward appends and queries to the members.
+ * "none" has started with an empty data directory. Beyond loopback, that also needs one request
+ * (see the option `create`). From then on, the log is available while a majority is running and
+ * connected. Witnesses and replicas with the role "none" hold no state, and forward appends and
+ * queries to the members.
  *
  * Several logs. A node may run several named logs (Raft groups), each with its own entries, leader
  * and callbacks. The logs share the node's connections. Logs that use the same data directory also
@@ -239,9 +240,10 @@ struct zmqnet_raft_options {
 
     /* ---- for both kinds of program: identity, versions and startup ---- */
 
-    /* The data directory, which no other replica may use. It is created if it is missing, along
-     * with its parents (mode 0700). Logs of one node that use the same directory share its WAL, and
-     * each log gets a subdirectory.
+    /* The data directory, which no other replica may use. It is created if it is missing (mode
+     * 0700). The missing parents of an absolute path are created only with `create` or `replace`,
+     * because they suggest a disk that is not mounted. Logs of one node that use the same directory
+     * share its WAL, and each log gets a subdirectory.
      *
      * If the directory belongs to the sole member of a log without learners or observers, a member
      * with a different name may open it. Doing so renames the member and keeps all data. The
@@ -531,6 +533,23 @@ struct zmqnet_raft_options {
      * while the directory's disk is not mounted, and closing the log does not wait for a directory
      * that hangs. The status shows whether a backup is overdue. */
     struct zmqnet_backup_schedule backups;
+
+    /* ---- for both kinds of program: the first start ---- */
+
+    /* Start a new log whenever no replica has data for it. This is for tests and for throwaway
+     * containers, because a machine that boots without its disk then starts again from nothing. An
+     * installation calls zmqnet_cluster_create() once instead. Either is needed at only one of the
+     * replicas that store the log.
+     *
+     * Without such a request, a log starts by itself only if the directory in `backups` has no
+     * backup of it, and if one of the following holds:
+     * - The replica listens only on loopback, and its peers file has only loopback addresses.
+     * - `data_dir` contains another log, as when a release adds a service.
+     * A log starts from `restore` by itself only on loopback, whatever `backups` contains.
+     *
+     * Otherwise the replica joins the log if its peers have one, and waits if they do not
+     * (`awaits_set_up` in the status). `replace` overrides this option. */
+    bool create;
 };
 
 /* Copy the reply of `execute`, `apply` or `query`. A reply must outlive its callback, so a reply in

@@ -569,6 +569,8 @@ export interface LogStatus {
     /** The kind and the name of the function that was running when the previous process ended,
      * such as "command sell". It is "" if there was none, and after 24 hours. */
     crashSuspect: string;
+    /** The replica has no data, and refuses calls until somebody creates, joins or restores. */
+    awaitsSetUp: boolean;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;

@@ -54,9 +54,12 @@ static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
     return was_replaced && zn_log_names_has(&cluster->stored_logs, log);
 }
 
-static int prepare_log(void *arg, struct zmqnet_raft_options *options, struct zmqnet_diag *diag)
+static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_log_past *past,
+                       struct zmqnet_diag *diag)
 {
     struct zn_cluster *cluster = arg;
+    *past = ZN_PAST_UNKNOWN;
+    options->create = true;
     const char *name = options->name ? options->name : "";
     const struct zn_path expected = zn_path_in(cluster->dir, ZN_MACHINE_LOGS);
     char given[PATH_MAX];

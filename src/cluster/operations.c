@@ -10,6 +10,8 @@
 #include "base/errors.h"
 #include "base/host_port.h"
 #include "cluster/internal.h"
+#include "disk/files/creation.h"
+#include "disk/files/fault.h"
 #include "mesh/peers/keyed.h"
 #include "mesh/transport/local.h"
 #include "os/clock.h"
@@ -22,8 +24,9 @@ struct call {
     json_t *request;
     uint64_t until_us;
     struct zmqnet_diag *diag, unread;
-    bool awaits_replica; /* a replica that is not running is no error */
-    json_t *answer;      /* the last one */
+    bool awaits_replica;   /* a replica that is not running is no error */
+    bool needs_no_replica; /* it is not even waited for */
+    json_t *answer;        /* the last one */
 };
 
 static void call_begin(struct call *call, const char *dir, const char *op, uint32_t timeout_ms,
@@ -88,6 +91,8 @@ static enum zn_edit_verdict explain_silence(struct call *call, const struct zn_e
             strerror(error));
         return ZN_VERDICT_WAITS;
     }
+    if (call->needs_no_replica && (error == ENOENT || error == ECONNREFUSED))
+        return ZN_VERDICT_DONE;
     int rc = zn_local_explain(call->dir, error, call->diag);
     if (rc == ZMQNET_ENEVERSENT || (rc == ZMQNET_ECONFIG && call->awaits_replica))
         zn_error_set_for_path(
@@ -156,6 +161,28 @@ static int ask_and_end(struct call *call)
 }
 
 /* ---- machines ---- */
+
+/* disk/files/creation.h explains the order of the steps. */
+int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms, struct zmqnet_diag *diag)
+{
+    struct call call;
+    call_begin(&call, dir, "create", timeout_ms, diag);
+    call.needs_no_replica = true;
+    if (call.diag->code != 0)
+        return call_end(&call);
+    bool has_data = zn_creation_finds_log(dir, nullptr, true) ||
+                    zn_creation_finds_log(zn_path_in(dir, ZN_MACHINE_LOGS).text, nullptr, true);
+    int error = has_data ? 0 : zn_creation_request(dir);
+    if (error != 0)
+        zn_error_set_for_path(call.diag, error == EACCES ? ZMQNET_ESECURITY : ZMQNET_ESYSTEM, dir,
+                              ": the request cannot be stored: %s. To continue, %s",
+                              strerror(error), zn_fault_remedy(error));
+    bool is_pending = ask(&call, true) ? !call.answer || zn_json_is_set(call.answer, "is_pending")
+                                       : call.diag->code == ZMQNET_EUNKNOWN;
+    if (!is_pending)
+        (void)zn_creation_withdraw(dir);
+    return call_end(&call);
+}
 
 static bool read_token(const json_t *answer, struct zn_token *token)
 {

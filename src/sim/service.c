@@ -416,6 +416,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     options.name = sim_log_name(log->number);
     options.data_dir = data.text;
     options.replace = log->host->replace && !restored->restores;
+    options.create = true;
     options.restore = log->host->restore || restored->restores ? backup.text : NULL;
     options.restore_as_copy = log->host->restore_as_copy;
     log->now.restores_copy = options.restore && options.restore_as_copy;

@@ -299,6 +299,8 @@ class LogStatus:
     crash_suspect: str
     """The kind and the name of the function that was running when the previous process ended,
     such as "command sell". It is "" if there was none, and after 24 hours."""
+    awaits_set_up: bool
+    """The replica has no data, and refuses calls until somebody creates, joins or restores."""
     # END GENERATED
 
 

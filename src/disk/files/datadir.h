@@ -12,6 +12,7 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   inspect.c        reads a data directory or a backup, and changes nothing
+ *   creation.c       the operator's request to start a new log
  *   removal.c        removes a log at the operator's request
  *   scrub.c          rereads the files of a running replica, a step at a time
  *   quarantine.c     sets corrupt files aside

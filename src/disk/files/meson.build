@@ -2,6 +2,7 @@
 # src/meson.build explains the tags.
 sources = {
   'compaction.c': ['cold', 'marked'],
+  'creation.c': ['cold'],
   'datadir.c': ['cold'],
   'fault.c': ['cold'],
   'header.c': [],

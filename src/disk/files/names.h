@@ -28,6 +28,9 @@
 /* Beside the data directory of a service, for the election of a worker. */
 #define ZN_WORKERS_LOCK "workers.lock"
 
+/* In a data directory, or beside it: the request to start new logs (creation.h). */
+#define ZN_CREATE_NAME "zmqnet.create"
+
 /* In a directory of backups, each file is named after its log's subdirectory, plus this suffix. */
 #define ZN_BACKUP_SUFFIX ".backup"
 

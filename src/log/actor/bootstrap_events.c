@@ -42,6 +42,12 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
                            "the restore is waiting for %s. Start that replica with the option "
                            "`restore`, or remove it from all peers files",
                            peer);
+        else if (bootstrap->is_not_set_up)
+            REPORT_WAITING(actor,
+                           "this replica has no data, and is waiting for %s, which may have the "
+                           "log. Start every replica in the peers file. If this replica had data, "
+                           "check that its disk is mounted",
+                           peer);
         else
             REPORT_WAITING(actor,
                            "this replica has no log yet, and %s has not opened the log. Start "
@@ -98,6 +104,24 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
     }
 }
 
+static void report_not_set_up(struct zn_actor *actor, const struct zn_bootstrap *bootstrap)
+{
+    if (bootstrap->options.restores)
+        REPORT_WAITING(actor, "no replica has data, and the restore is waiting for a confirmation, "
+                              "because the option `restore` may be left over. If there was newer "
+                              "data, check that its disk is mounted. To restore the backup, run "
+                              "`zmqnet cluster create --data DIR` at one replica");
+    else
+        REPORT_WAITING(actor,
+                       "this replica is not set up: it has no data, and %s. If it had data, check "
+                       "that its disk is mounted, or restore a backup. For a new installation, run "
+                       "`zmqnet cluster create --data DIR` at one machine%s",
+                       bootstrap->stance == ZN_STANCE_OBJECTS
+                           ? "its backups or its cluster show that the log has existed"
+                           : "knows of no other replica that has any",
+                       zn_node_is_managed(actor->node) ? ", and let the others join" : "");
+}
+
 void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bootstrap)
 {
     const struct zn_blocked blocked = zn_bootstrap_find_blocked(bootstrap, actor->roster);
@@ -149,6 +173,7 @@ void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bo
                        blocked.slot == ZN_NO_SLOT ? "a replica of an earlier peers file"
                                                   : actor->roster->replicas[blocked.slot].name);
         break;
+    case ZN_BLOCKED_NOT_SET_UP: report_not_set_up(actor, bootstrap); break;
     default: report_peer(actor, bootstrap, blocked);
     }
 }

@@ -134,7 +134,8 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     if (zn_abi_copy_in(&own, sizeof own, options) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_open: " ZN_ABI_PROBLEM);
     const struct zn_manager *manager = zn_node_manager(node);
-    if (manager && manager->prepare_log(manager->arg, &own, diag) != 0)
+    enum zn_log_past past = ZN_PAST_UNKNOWN;
+    if (manager && manager->prepare_log(manager->arg, &own, &past, diag) != 0)
         return diag->code;
     const char *problem = check_options(node, &own);
     if (problem)
@@ -152,7 +153,11 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     zmqnet_peers_free(&file);
     int rc = check_shards(&own, shards_n, diag);
     const struct zn_log_server server = {zn_server_handle, zn_server_handle_long_poll};
-    return rc != 0 ? rc : zn_log_open(raft, node, &own, shards_n, server, diag);
+    if (rc == 0)
+        rc = zn_log_open(raft, node, &own, shards_n, server, diag);
+    if (rc == 0)
+        zn_log_take_stance(*raft, &own, past);
+    return rc;
 }
 
 void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status, size_t size)

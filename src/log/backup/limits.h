@@ -36,4 +36,7 @@
  * counts from the backup's last progress, so a directory that already hangs is not waited for. */
 #define ZN_BACKUP_CLEANUP_US (2 * ZN_SECOND)
 
+/* A replica without data waits this long for the directory to say whether it has backups. */
+#define ZN_BACKUP_SEARCH_US (5 * ZN_SECOND)
+
 #endif

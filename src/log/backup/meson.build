@@ -7,4 +7,5 @@ sources = {
   'overwrite.c': ['cold'],
   'rotation.c': ['cold'],
   'schedule.c': ['cold'],
+  'search.c': ['cold'],
 }

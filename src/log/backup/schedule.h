@@ -7,6 +7,7 @@
  * Each file of this layer calls only files further down:
  *
  *   schedule.c     when a backup is due, and whether it leaves the log enough disk space
+ *   search.c       whether a directory has any backup of a log
  *   mount.c        whether the disk of the backups is still mounted
  *   rotation.c     the names of the scheduled backups, and which of them are removed
  *   client.c       fetches and verifies one backup, also for `zmqnet backup`

@@ -88,6 +88,8 @@ struct zn_identity zn_group_identity(const struct zn_group *group)
     return group->bootstrap.durable.identity;
 }
 
+struct zn_bootstrap *zn_group_bootstrap(struct zn_group *group) { return &group->bootstrap; }
+
 struct zn_group_summary zn_group_summarize(const struct zn_group *group)
 {
     struct zn_group_summary summary = {

@@ -21,6 +21,7 @@
 #include "mesh/peers/bitmap.h"
 #include "raft/raft.h"
 
+struct zn_bootstrap;
 struct zn_group;
 
 /*
@@ -268,6 +269,8 @@ struct zn_group_summary zn_group_summarize(const struct zn_group *group);
 uint64_t zn_group_copy_bytes(const struct zn_group *group);
 /* Returns the identity of the group's log, which is all zero until the group belongs to a log. */
 struct zn_identity zn_group_identity(const struct zn_group *group);
+/* For the owner, which sets the stance, and then calls zn_group_owner_changed(). */
+struct zn_bootstrap *zn_group_bootstrap(struct zn_group *group);
 /* Returns whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
 /* Returns the number of voters in the group's configuration, whether they are listed or not. */

@@ -640,7 +640,7 @@ static inline int zn_group_backup_error(const struct zn_group *group)
         return ZMQNET_EAPPLY;
     if (group->bootstrap.is_in_conflict)
         return ZMQNET_ECONFLICT;
-    if (group->is_suspended)
+    if (group->is_suspended || group->bootstrap.is_not_set_up)
         return ZMQNET_ECLUSTER;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }

@@ -270,6 +270,7 @@ void zn_status_publish(struct zn_group *group)
         .time_ahead_s = time_ahead_s(group),
         .yielded = zn_identity_has_yielded(&group->bootstrap),
         .conflict = group->bootstrap.is_in_conflict,
+        .awaits_set_up = group->bootstrap.is_not_set_up,
     };
     zn_status_default_strings(&status);
     if (has_state && group->apply_driver.is_outdated) { /* there is no service core to say so */

@@ -7,6 +7,7 @@
  *   log.c                      opens and closes a log; the rest of log.h
  *   route.c                    which handle serves a request
  *   logs.c                     the logs of a node, as a module of its loop
+ *   creation.c                 whether a log without data may start
  *   waiters.c                  the threads that wait for a leadership transfer, or for a close
  *   groups.c                   what is done to all groups of a log
  *   shards/shards.c            the actor of a sharded log: its roster, messages, turn and status
@@ -32,6 +33,7 @@
 #include "log/backup/schedule.h"
 #include "log/group/group.h"
 #include "log/host/blocker.h"
+#include "log/host/creation.h"
 #include "log/host/limits.h"
 #include "log/host/log.h"
 #include "log/host/logs.h"
@@ -58,6 +60,7 @@ struct zn_logs {
     struct zn_log *at[ZN_RAFT_LOGS_MAX];
     int n;
     enum zn_suspension suspension;
+    struct zn_stored_requests requests;
 };
 
 struct zn_log {
@@ -65,6 +68,7 @@ struct zn_log {
     struct zn_logs *logs; /* NULL until the log is added to its node */
     struct zmqnet_raft_options options;
     char *option_strings;
+    const char *absolute_dir;     /* options.data_dir, as it was resolved at the open */
     struct zn_runner_hook runner; /* shared by all groups */
     struct zn_events events;
     struct zn_shards *shards; /* NULL for a plain log */

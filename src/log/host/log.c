@@ -19,6 +19,7 @@
 #include "log/host/shards/startup.h"
 #include "log/host/waiters.h"
 #include "mesh/wire/limits.h"
+#include "os/file.h"
 #include "raft/limits.h"
 
 /* ---- opening ---- */
@@ -27,13 +28,18 @@ static bool copy_options(struct zn_log *log, const struct zmqnet_raft_options *o
 {
     const char *name = options->name ? options->name : "";
     const char *program = options->program ? options->program : "";
-    if (asprintf(&log->option_strings, "%s%c%s%c%s", options->data_dir, 0, name, 0, program) < 0)
+    char absolute[PATH_MAX];
+    if (zn_file_absolute(options->data_dir, absolute) != 0) /* opening the directory will fail */
+        absolute[0] = '\0';
+    if (asprintf(&log->option_strings, "%s%c%s%c%s%c%s", options->data_dir, 0, name, 0, program, 0,
+                 absolute) < 0)
         return false;
     struct zmqnet_raft_options *own = &log->options;
     *own = *options;
     own->data_dir = log->option_strings;
     own->name = own->data_dir + strlen(own->data_dir) + 1;
     own->program = own->name + strlen(own->name) + 1;
+    log->absolute_dir = own->program + strlen(own->program) + 1;
     if (own->version == 0)
         own->version = 1;
     if (own->announced_version == 0)

@@ -14,6 +14,7 @@
 #ifndef ZN_LOG_HOST_LOG_H
 #define ZN_LOG_HOST_LOG_H
 
+#include "base/log_past.h"
 #include "log/actor/board.h"
 #include "log/actor/runner.h"
 #include "log/calls/calls.h"
@@ -53,6 +54,17 @@ struct zn_log_server {
  * `diag`. */
 int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_options *options,
                 uint32_t shards_n, struct zn_log_server server, struct zmqnet_diag *diag);
+
+/* Decides whether the log may start without a request (log/protocols/creation.h). Call it right
+ * after zn_log_open(), with the same options. Without this call, the log always may. Blocks. */
+void zn_log_take_stance(zmqnet_raft *raft, const struct zmqnet_raft_options *options,
+                        enum zn_log_past past);
+/* Call the next two functions in the loop, or between the open and the node's start.
+ * zn_log_awaits_creation() returns whether the log has no data, knows of none at its peers, and
+ * would start only on request. zn_log_request_creation() is that request. It lasts until the log is
+ * closed, and does nothing if the log exists, has lost its data, or may only join. */
+[[nodiscard]] bool zn_log_awaits_creation(const zmqnet_raft *raft);
+void zn_log_request_creation(zmqnet_raft *raft);
 
 /* Gives the log and all of its shards a runner (log/actor/runner.h). Call it after
  * zmqnet_raft_open(), and before the node runs. `arg` must stay valid until the log is closed. */

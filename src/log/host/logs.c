@@ -250,6 +250,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
     if (runtime->must_pin)
         pin_peers(logs);
     renew_local_sockets(logs);
+    zn_stored_requests_turn(logs);
     if (now_us >= logs->next_backup_tick_us)
         tick_backups(logs, now_us);
     next_us = zn_earlier(next_us, logs->next_backup_tick_us);
@@ -409,6 +410,7 @@ static void on_drain(void *arg)
 static void on_close(void *arg)
 {
     struct zn_logs *logs = arg;
+    zn_stored_requests_close(logs);
     for (int i = 0; i < logs->n; i++)
         zn_groups_release(logs->at[i]);
 }
@@ -480,6 +482,7 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
     }
     zn_logstores_init(&logs->runtime.stores,
                       (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node});
+    zn_stored_requests_open(logs);
     logs->runtime.stop_left_us = zn_node_stop_snapshot_us(node);
     logs->module = (struct zn_module){
         .arg = logs,
@@ -492,6 +495,7 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
         .after_flush = on_flushed,
         .shrink = on_shrink,
         .status = on_status,
+        .create = zn_logs_serve_creation,
         .begin_stop = on_begin_stop,
         .stop = on_stop,
         .end = on_end,

@@ -2,6 +2,7 @@
 # src/meson.build explains the tags.
 sources = {
   'blocker.c': ['cold'],
+  'creation.c': ['cold'],
   'groups.c': [],
   'log.c': [],
   'logs.c': ['marked'],

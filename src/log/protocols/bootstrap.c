@@ -157,9 +157,56 @@ void zn_bootstrap_adopt(struct zn_bootstrap *bootstrap, struct zn_identity ident
 {
     assert(identity.log_id != 0 && !zn_bootstrap_is_decided(bootstrap));
     bootstrap->is_coordinating = false;
+    bootstrap->is_not_set_up = false;
     bootstrap->wanted.identity = identity;
     bootstrap->wanted.backup_id = backup_id;
     bootstrap->wanted.vote = (struct zn_prepare_vote){0};
+}
+
+/* ---- whether a log is wanted: rule 10 ---- */
+
+static bool has_stance(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       enum zn_stance stance)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+        if (is_other_participant(bootstrap, roster, slot) && peer->has_reported &&
+            peer->report.consents && peer->report.stance == stance)
+            return true;
+    }
+    return bootstrap->stance == stance;
+}
+
+static bool is_wanted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    return has_stance(bootstrap, roster, ZN_STANCE_REQUESTED) ||
+           (has_stance(bootstrap, roster, ZN_STANCE_WILLING) &&
+            !has_stance(bootstrap, roster, ZN_STANCE_OBJECTS));
+}
+
+bool zn_bootstrap_may_create(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    return !zn_bootstrap_is_decided(bootstrap) && consents(bootstrap) &&
+           zn_bootstrap_is_participant(bootstrap, roster, roster->self);
+}
+
+bool zn_bootstrap_awaits_request(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster)
+{
+    if (!zn_bootstrap_may_create(bootstrap, roster) || zn_bootstrap_has_voted(bootstrap))
+        return false;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (zn_bootstrap_log_of(bootstrap, roster, slot) != 0)
+            return false;
+    return !is_wanted(bootstrap, roster);
+}
+
+static bool have_all_reported(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (is_other_participant(bootstrap, roster, slot) && !bootstrap->peers[slot].has_reported)
+            return false;
+    return true;
 }
 
 /* ---- the coordinator: rules 1, 2, 4 and 5 ---- */
@@ -213,6 +260,8 @@ static bool may_coordinate(const struct zn_bootstrap *bootstrap, const struct zn
                            uint64_t now_us)
 {
     if (!consents(bootstrap) || bootstrap->is_vetoed || !is_coordinator(bootstrap, roster))
+        return false;
+    if (!is_wanted(bootstrap, roster))
         return false;
     bool has_waited = now_us >= bootstrap->asking_since_us + ZN_RAFT_ELECTION_US;
     for (int slot = 0; slot < roster->n; slot++) {
@@ -293,6 +342,9 @@ bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *r
             bootstrap->peers[slot].has_reported = false;
     if (bootstrap->asking_since_us == 0)
         bootstrap->asking_since_us = bootstrap->news_us = now_us;
+    bootstrap->is_not_set_up =
+        zn_bootstrap_awaits_request(bootstrap, roster) &&
+        (have_all_reported(bootstrap, roster) || now_us >= bootstrap->asking_since_us + SETTLE_US);
     if (zn_bootstrap_is_decided(bootstrap))
         return false;
 
@@ -357,6 +409,7 @@ struct zn_bootstrap_report zn_bootstrap_report_for(const struct zn_bootstrap *bo
         .storage_id = bootstrap->options.storage_id,
         .peers_hash = bootstrap->peers_hash,
         .consents = consents(bootstrap) && !has_log,
+        .stance = bootstrap->stance,
         .is_rival = is_rival_of(bootstrap, roster, to),
         .restores_as_copy = bootstrap->options.restores_as_copy,
         .program = bootstrap->options.program,
@@ -377,7 +430,7 @@ static bool is_news(const struct zn_bootstrap_peer *peer, const struct zn_bootst
     return !peer->has_reported || last->identity.log_id != report->identity.log_id ||
            last->storage_id != report->storage_id || last->backup_id != report->backup_id ||
            last->peers_hash != report->peers_hash || last->consents != report->consents ||
-           last->is_rival != report->is_rival;
+           last->stance != report->stance || last->is_rival != report->is_rival;
 }
 
 /* Rule 3. The participant checks rule 1 again, because it may have changed since its report. */
@@ -390,6 +443,8 @@ static void vote_if_asked(struct zn_bootstrap *bootstrap, const struct zn_roster
         !zn_bootstrap_is_participant(bootstrap, roster, roster->self) ||
         !zn_bootstrap_is_participant(bootstrap, roster, from) ||
         blocked_by(bootstrap, roster, from) != ZN_BLOCKED_NONE)
+        return;
+    if (bootstrap->stance == ZN_STANCE_OBJECTS && !is_wanted(bootstrap, roster))
         return;
     ZN_SOMETIMES(bootstrap->wanted.vote.attempt != 0 &&
                      !is_coordinated_by(bootstrap->wanted.vote, roster, from),
@@ -524,7 +579,7 @@ struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap
      * the status shows which of them are missing. But a stray log serves meanwhile, so the wait of
      * a newcomer needs an explanation (identity.h, rule 5). */
     bool reports_silence = restores || bootstrap->options.participants == ZN_PARTICIPANTS_ALL ||
-                           is_there_stray_log(bootstrap, roster);
+                           is_there_stray_log(bootstrap, roster) || bootstrap->is_not_set_up;
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_SILENT);
     if (found.reason != ZN_BLOCKED_NONE)
         return reports_silence ? found : not_blocked;
@@ -544,6 +599,8 @@ struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap
         found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_PROGRAM);
     if (found.reason == ZN_BLOCKED_NONE)
         found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_REFUSES);
+    if (found.reason == ZN_BLOCKED_NONE && bootstrap->is_not_set_up)
+        found.reason = ZN_BLOCKED_NOT_SET_UP;
     return found;
 }
 

@@ -31,6 +31,10 @@
  *   8. A replica that restores a backup stops if a peer has a log that did not start from this
  *      backup. One of the two is a mistake, and only the operator knows which.
  *   9. A former member does not block a restore, if it knows that its removal is committed.
+ *  10. The coordinator starts an attempt only if the log is wanted: a participant has a request, or
+ *      one is willing and none objects (creation.h). A replica reports only its own stance, so a
+ *      request ends with the replica that has it. A participant that objects checks this rule
+ *      itself, because a coordinator of 0.5.0 does not know it.
  */
 #ifndef ZN_LOG_PROTOCOLS_BOOTSTRAP_H
 #define ZN_LOG_PROTOCOLS_BOOTSTRAP_H
@@ -72,6 +76,7 @@ enum zn_blocked_reason {
     ZN_BLOCKED_LOG_EXISTS,    /* nobody has a log, and rule 7 forbids starting one */
     /* This replica has voted, and the coordinator is down (`slot`) or is not listed. */
     ZN_BLOCKED_IN_DOUBT,
+    ZN_BLOCKED_NOT_SET_UP, /* nobody has a log, and nobody has asked for one (rule 10) */
     /* The other reasons are about the peer in `slot`. */
     ZN_BLOCKED_PEER_SILENT,
     ZN_BLOCKED_PEER_HAS_LOG,
@@ -124,6 +129,11 @@ struct zn_bootstrap {
     /* While `is_coordinating` is set: the program version for the new log's initial
      * configuration. */
     uint32_t version;
+
+    enum zn_stance stance; /* the log's owner sets it, and may raise it to a request */
+    /* zn_bootstrap_awaits_request() holds, and the peers have had time to report a log. The replica
+     * then refuses calls. zn_bootstrap_step() maintains this field. */
+    bool is_not_set_up;
 
     /* The driver sets these before it calls zn_bootstrap_step() or zn_bootstrap_receive(). */
     /* The group's owner does not allow a restore yet, so this replica must not start an attempt. */
@@ -179,6 +189,12 @@ static inline bool zn_bootstrap_has_voted(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->wanted.vote.attempt != 0 || bootstrap->durable.vote.attempt != 0;
 }
+
+/* Returns whether this replica would take part in starting a log, if the log were wanted. */
+bool zn_bootstrap_may_create(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
+/* Returns whether, as far as this replica knows, no log exists and none is wanted (rule 10). */
+bool zn_bootstrap_awaits_request(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster);
 
 /* ---- the protocol ---- */
 

@@ -6,6 +6,7 @@ sources = {
   'chain.c': [],
   'comparison.c': [],
   'contact.c': ['cold'],
+  'creation.c': ['cold'],
   'divergence.c': ['marked'],
   'health.c': [],
   'identity.c': ['cold', 'marked'],

@@ -188,7 +188,7 @@ static void put_report(uint8_t **at, const struct zn_bootstrap_report *report)
     put(at, report->standing.is_removed);
     put(at, report->storage_id);
     put(at, report->peers_hash);
-    put(at, report->consents);
+    put(at, report->consents ? 1u + report->stance : 0); /* to 0.5.0, all but 0 is consent */
     put(at, report->is_rival);
     put(at, report->restores_as_copy);
     put(at, report->asked_attempt);
@@ -217,7 +217,11 @@ static bool get_report(struct zn_reader *in, struct zn_bootstrap_report *report)
     report->standing.is_removed = get(in) != 0;
     report->storage_id = get(in);
     report->peers_hash = get(in);
-    report->consents = get(in) != 0;
+    uint64_t consent = get(in);
+    report->consents = consent != 0;
+    report->stance = consent != 0 ? ZN_STANCE_OBJECTS : ZN_STANCE_WILLING;
+    if (consent != 0 && consent - 1 <= ZN_STANCE_REQUESTED)
+        report->stance = (enum zn_stance)(consent - 1);
     report->is_rival = get(in) != 0;
     report->restores_as_copy = get(in) != 0;
     report->asked_attempt = get(in);

@@ -16,6 +16,7 @@
 #include "disk/driver/room_ledger.h"
 #include "disk/files/alarm.h"
 #include "disk/files/bootstrap_record.h"
+#include "log/protocols/creation.h"
 #include "mesh/peers/bitmap.h"
 #include "mesh/wire/caller.h"
 #include "raft/health_report.h"
@@ -89,6 +90,7 @@ struct zn_bootstrap_report {
     bool consents;         /* a log may be bootstrapped with the sender */
     bool is_rival;         /* the sender might bootstrap a log without the receiver */
     bool restores_as_copy; /* the sender restores its backup as an independent copy */
+    enum zn_stance stance; /* sent only if the sender consents */
 
     /* The coordinator asks the receiver to vote for `asked_attempt`, if the receiver's data
      * directory has `asked_storage_id`. The `asked_` fields are 0 if no vote is requested. */

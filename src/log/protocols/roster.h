@@ -19,6 +19,7 @@
  *   join.c             the initial configurations, and how a replica joins a log
  *   identity.c         which of two logs of the same name continues
  *   bootstrap.c        the two-phase commit that starts a log
+ *   creation.c         whether a log may start without a request
  *   membership.c       makes the configuration follow the peers file
  *   upgrade.c          which version of the program is in effect
  *   plan.c             the next single-server change towards the peers file

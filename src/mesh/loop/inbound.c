@@ -7,6 +7,7 @@
  */
 #include "base/remedy.h"
 #include "mesh/loop/node.h"
+#include "mesh/peers/json.h"
 #include "mesh/transport/limits.h"
 
 static void report_progress(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
@@ -78,6 +79,36 @@ static void pass_to_manager(zmqnet_node *node, const struct zn_event *event,
     node->manager->message(node->manager->arg, &message);
 }
 
+/* Creating is the only operation of zmqnet_cluster.h that a replica of a peers file serves. Returns
+ * whether the message was that request. */
+static bool serve_creation(zmqnet_node *node, const struct zn_event *event)
+{
+    const struct zn_blob *body = event->msg->body;
+    if (event->principal.proof != ZN_PROOF_LOCAL || !node->module || !body ||
+        body->bytes > ZN_CLUSTER_REQUEST_MAX)
+        return false;
+    json_t *request = json_loadb((const char *)body->data, body->bytes, 0, NULL);
+    const char *op = json_string_value(json_object_get(request, "op"));
+    bool is_creation = op && strcmp(op, "create") == 0;
+    json_decref(request);
+    if (!is_creation)
+        return false;
+    struct zmqnet_diag diag = {0};
+    bool is_pending = false;
+    int rc = node->module->create(node->module->arg, &is_pending, &diag);
+    json_t *answer =
+        json_pack("{si ss sb}", "code", rc, "text", diag.text, "is_pending", is_pending);
+    if (rc == ZMQNET_ESTATE) /* the replica may be about to join its log */
+        zn_json_put(&answer, "again", json_string("blocked"));
+    char *text = zn_json_to_text(answer);
+    if (text)
+        zn_node_answer_manager(node, event->from, text, true);
+    else
+        zn_transport_drop(node->transport, zn_return_connection(event->from));
+    free(text);
+    return true;
+}
+
 /* A replica may connect from any address, and the mesh dials back before it believes the HELLO. A
  * replica on a plain ZeroMQ socket may send a REQUEST first, and the mesh then asks for a HELLO. */
 static bool may_be_from_replica(const struct zn_msg *msg)
@@ -143,6 +174,10 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
             pass_to_manager(node, &event, msg.kind == ZN_CLUSTER ? msg.body : NULL);
         zn_blob_drop(&msg.body);
         return !is_guest;
+    }
+    if (error == ZN_REFUSED_NOT && msg.kind == ZN_CLUSTER && serve_creation(node, &event)) {
+        zn_blob_drop(&msg.body);
+        return true;
     }
     if (error != ZN_REFUSED_NOT) {
         event = (struct zn_event){

@@ -6,6 +6,7 @@
 #ifndef ZN_MESH_LOOP_MANAGER_H
 #define ZN_MESH_LOOP_MANAGER_H
 
+#include "base/log_past.h"
 #include "mesh/transport/transport.h"
 
 struct zmqnet_raft_options;
@@ -25,8 +26,9 @@ struct zn_manager {
     void (*peers_changed)(void *arg);
     void (*describe)(void *arg, zmqnet_status *status); /* sets the members `cluster_...` */
     /* Completes and checks the options of a log that the program is opening. Runs in that thread.
-     * Returns 0, or the code of `diag`. */
-    int (*prepare_log)(void *arg, struct zmqnet_raft_options *options, struct zmqnet_diag *diag);
+     * *past is ZN_PAST_UNKNOWN unless the function changes it. Returns 0, or the code of `diag`. */
+    int (*prepare_log)(void *arg, struct zmqnet_raft_options *options, enum zn_log_past *past,
+                       struct zmqnet_diag *diag);
     /* Called by the thread that is starting the node, while logs can still be opened as before a
      * start. Returns 0, or the error of the start. */
     int (*prepare_start)(void *arg);

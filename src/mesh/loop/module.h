@@ -59,6 +59,9 @@ struct zn_module {
     /* Fills `logs` with the status of each log, and returns the number of logs. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      const struct zmqnet_peer_status *peers, size_t peers_n);
+    /* Serves zmqnet_cluster_create() under a peers file. Returns 0 or the code of `diag`, and sets
+     * *is_pending if a log has taken the request and has not started yet. */
+    int (*create)(void *arg, bool *is_pending, struct zmqnet_diag *diag);
     void (*begin_stop)(void *arg); /* called once, when the grace period of zmqnet_stop() starts */
     /* Called in each turn after the grace period of zmqnet_stop(), until it returns true. */
     bool (*stop)(void *arg);
@@ -111,6 +114,9 @@ void zn_node_replace_local_socket(zmqnet_node *node, int old_fd, int fd);
 
 /* Returns whether the node is a machine of a managed cluster. */
 bool zn_node_is_managed(const zmqnet_node *node);
+/* Returns whether the node listens on an address other than loopback, or its peers file has such an
+ * address. Any host name but "localhost" counts, because it is not looked up. */
+bool zn_node_is_reachable(const zmqnet_node *node);
 
 /* Returns the address of the node's module pointer. The pointer is NULL until a module is
  * installed, which must happen before the node runs. */

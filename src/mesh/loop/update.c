@@ -51,6 +51,17 @@ int zn_node_check_security(const zmqnet_node *node, const zmqnet_peers *file,
                         file->managed.is_on ? "a replica without a peers file" : "the peers file");
 }
 
+bool zn_node_is_reachable(const zmqnet_node *node)
+{
+    for (size_t i = 0; i < node->file->n; i++) {
+        union zn_address found[ZN_ADDRESSES_MAX];
+        if (zn_address_find(node->file->replicas[i].host, 1, true, found) == 0 ||
+            !zn_address_is_loopback(found))
+            return true;
+    }
+    return !zn_transport_is_local(node->transport);
+}
+
 void zn_node_warn_if_open(const zmqnet_node *node)
 {
     if ((node->admits_all || node->peers->admits_all) && !zn_transport_is_local(node->transport))

@@ -252,7 +252,9 @@
     /* The kind and the name of the function that was running when the previous process ended, */  \
     /* such as "command sell". It is "" if there was none, and after 24 hours. */                  \
     X(NAMES, 88, crash_suspect, "crash_suspect", "log_crash_suspected",                            \
-      "1 if a function was running when the previous process of this replica ended.")
+      "1 if a function was running when the previous process of this replica ended.")              \
+    /* The replica has no data, and refuses calls until somebody creates, joins or restores. */    \
+    X(BOOL, 89, awaits_set_up, "awaits_set_up", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -92,6 +92,7 @@ ROWS = {
     "failed attempts of a scheduled backup": "ZN_BACKUP_FAILURES_MAX, ZN_BACKUP_RETRY_US s, ZN_BACKUP_RETRY_US_MAX s",
     "delay of a scheduled backup": "ZN_BACKUP_LATE_US_MIN s, ZN_BACKUP_LATE_US_MAX s",
     "silence of the directory of scheduled backups": "ZN_BACKUP_SILENCE_US s",
+    "search of the directory of scheduled backups, at a start without data": "ZN_BACKUP_SEARCH_US s",
     "wait for a scheduled backup when its log is closed": "ZN_BACKUP_CLEANUP_US s",
     "unapplied entries in a backup taken without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
     "ancestors that a restored log records": "ZN_ANCESTORS_MAX",

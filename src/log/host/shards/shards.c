@@ -417,6 +417,7 @@ static void publish_status(struct zn_shards *shards)
         .short_of_space = zn_logstore_is_short_of_space(shards->store),
         .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
         .conflict = shards->bootstrap.rules.is_in_conflict,
+        .awaits_set_up = shards->bootstrap.rules.is_not_set_up,
     };
     zn_status_default_strings(&status);
     uint64_t stuck_us = zn_applier_stuck_us(&shards->applier);

@@ -25,6 +25,12 @@ struct invocation {
             zn_text_printf(&(call)->out, __VA_ARGS__);                                             \
     } while (0)
 
+static int create(struct invocation *call)
+{
+    TELL(call, "this machine is set up. A log that no replica has starts once its members run\n");
+    return zmqnet_cluster_create(call->o->data, call->timeout_ms, &call->diag);
+}
+
 static int invite(struct invocation *call)
 {
     char token[ZMQNET_TOKEN_MAX];
@@ -126,6 +132,7 @@ static const struct operation {
     int args_min, args_max;
     int (*run)(struct invocation *call);
 } operations[] = {
+    {"create", "", 0, 0, create},
     {"invite", "", 0, 0, invite},
     {"join", " [-|TOKEN]", 0, 1, join},
     {"remove", " NAME", 1, 1, remove_machine},

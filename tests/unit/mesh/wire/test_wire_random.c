@@ -358,6 +358,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->without_room = text(s->shards.without_room);
     to->unrelated = text(s->unrelated);
     to->conflict = s->conflict;
+    to->awaits_set_up = s->awaits_set_up;
     to->problem_code = s->problem_code;
     to->waiting_s = s->waiting_s;
     to->blocker = text(s->blocker);
@@ -594,6 +595,7 @@ static void make_bools(Body *b)
         log->yielded = log->yielded != 0;
         log->short_of_space = log->short_of_space != 0;
         log->conflict = log->conflict != 0;
+        log->awaits_set_up = log->awaits_set_up != 0;
         log->backup_overdue = log->backup_overdue != 0;
         log->uses_core = log->uses_core != 0;
         log->paused = log->paused != 0;
@@ -777,6 +779,7 @@ static struct zmqnet_raft_status some_log(void)
         .shards.without_room = some_text(ZN_NAME_LIST_MAX),
         .unrelated = some_text(ZN_NAME_LIST_MAX),
         .conflict = number() % 2 == 0,
+        .awaits_set_up = number() % 2 == 0,
         .problem_code = (uint32_t)number(),
         .waiting_s = (uint32_t)number(),
         .blocker = some_text(ZN_NAME_LIST_MAX),

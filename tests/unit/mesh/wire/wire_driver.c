@@ -551,6 +551,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .key_lifetime_us = 86,
             .fitting_key_lifetime_us = 87,
             .crash_suspect = "command sell",
+            .awaits_set_up = true,
             .functions = functions,
             .functions_n = sizeof functions / sizeof *functions,
             .last_index = UINT64_MAX,
