@@ -44,7 +44,7 @@ int zn_fs_mkdir(int dir, const char *name);
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes);
 /* readlinkat() of a link that is open with O_PATH. */
 ssize_t zn_fs_readlink(int fd, char *target, size_t bytes);
-/* renameat() within one directory. */
+/* renameat(), with both paths relative to `dir`. */
 int zn_fs_rename(int dir, const char *from, const char *to);
 /* unlinkat() of a file. */
 int zn_fs_unlink(int dir, const char *name);

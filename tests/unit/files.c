@@ -16,7 +16,7 @@
 
 /* The worker of a WAL and those of its logs may call at the same time. A mutex would order all
  * their calls, and so hide the library's races from TSan. */
-static atomic_int left, times_left, failure;
+static atomic_int left, times_left, failure, pin_error;
 static atomic_bool exits, failed;
 static atomic_ulong read_bytes;
 static struct {
@@ -52,13 +52,25 @@ WRAP(fstat, (int fd, struct stat *to), (fd, to))
 WRAP(lock, (int fd), (fd))
 WRAP(mkdir, (int dir, const char *name), (dir, name))
 WRAP(lstat, (int dir, const char *name, struct stat *to), (dir, name, to))
-WRAP(rename, (int dir, const char *from, const char *to), (dir, from, to))
 WRAP(unlink, (int dir, const char *name), (dir, name))
 WRAP(list, (int dir, void (*visit)(const char *, void *), void *arg), (dir, visit, arg))
 WRAP(free_bytes, (int dir, uint64_t *bytes), (dir, bytes))
 DECLARE(pread);
 DECLARE(pwrite);
 DECLARE(fdatasync);
+DECLARE(rename);
+
+int __wrap_zn_fs_rename(int dir, const char *from, const char *to)
+{
+    struct stat file;
+    if (fails())
+        return -1;
+    if (pin_error == 0 || fstatat(dir, from, &file, AT_SYMLINK_NOFOLLOW) != 0 ||
+        !S_ISDIR(file.st_mode))
+        return __real_zn_fs_rename(dir, from, to);
+    errno = pin_error;
+    return -1;
+}
 
 ssize_t __wrap_zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
 {
@@ -110,6 +122,8 @@ void files_exit(int n)
     files_fail(n, 1, 0);
     exits = true;
 }
+
+void files_pin_directories(int error) { pin_error = error; }
 
 void files_make_unreadable(const char *path)
 {

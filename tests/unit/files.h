@@ -13,6 +13,8 @@ void files_fail(int n, int times, int error);
 void files_exit(int n);
 /* Every read of this file fails with EIO, from any thread; for up to four files. */
 void files_make_unreadable(const char *path);
+/* Renaming a directory fails with this error, as on overlayfs (EXDEV), until it is set to 0. */
+void files_pin_directories(int error);
 /* No call fails from now on. Returns whether one has failed. */
 bool files_end(void);
 /* How many calls there have been, and how many reads of unreadable files. */

@@ -23,6 +23,7 @@
  *   history.c        where the records of one log are, and how they are read
  *   logdir.c         the subdirectory of a log, and whether it fits the WAL
  *   datadir.c        the data directory, its lock, and updates of the manifest
+ *   aside.c          sets directories aside, deletes them, and finds the old copies
  *   snapshot_file.c  the format of snapshots and backups
  *   segment.c        the format of WAL segments, and of moved records
  *   metadata.c       the format of a log's metadata

@@ -9,6 +9,7 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "base/simulation.h"
+#include "disk/files/aside.h"
 #include "disk/files/io.h"
 #include "disk/files/limits.h"
 #include "os/volume.h"
@@ -136,7 +137,7 @@ int zn_logdir_remove_tombstone(struct zn_datadir *dir, const char *log, struct z
     const struct zn_datafile deleted = zn_datafile_deleted(log);
     int error = zn_fs_rmdir(dir->fd, deleted.name) == 0 ? 0 : errno;
     if (error == ENOTEMPTY || error == ENOTDIR) {
-        const struct zn_aside_name aside = zn_aside_name(log, zn_datadir_new_id(0));
+        const struct zn_aside_name aside = zn_aside_removed_name(log, zn_datadir_new_id(0));
         error = zn_fs_rename(dir->fd, deleted.name, aside.text) == 0 ? 0 : errno;
     }
     return error == 0 || error == ENOENT ? 0 : zn_fault_io(fault, deleted.name, error);
@@ -162,8 +163,9 @@ int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault)
     struct zn_datadir *dir = log->parent;
     const char *name = zn_datafile_log(&log->file);
     const struct zn_datafile deleted = zn_datafile_deleted(name);
-    if (zn_fs_rename(dir->fd, log->file.name, deleted.name) != 0 && errno != ENOENT)
-        return zn_fault_io(fault, log->file.name, errno);
+    const int error = zn_aside_rename(dir->fd, log->file.name, deleted.name);
+    if (error != 0)
+        return zn_fault_io(fault, log->file.name, error);
     zn_mutex_lock(&dir->mutex);
     int rc = forget_deleted(dir, name, fault);
     zn_mutex_unlock(&dir->mutex);
@@ -174,7 +176,11 @@ static int finish_deletion(struct zn_datadir *dir, const struct zn_datafile *del
                            struct zn_fault *fault)
 {
     ZN_SOMETIMES(true, "a start finishes the deletion of a shard");
-    int rc = forget_deleted(dir, zn_datafile_log(deleted), fault);
+    const char *log = zn_datafile_log(deleted);
+    const int error =
+        zn_aside_resume_rename(dir->fd, zn_datafile_subdirectory(log).name, deleted->name);
+    int rc =
+        error != 0 ? zn_fault_io(fault, deleted->name, error) : forget_deleted(dir, log, fault);
     return rc != 0 ? rc : empty(dir, deleted, fault);
 }
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'aside.c': ['cold'],
   'compaction.c': ['cold', 'marked'],
   'creation.c': ['cold'],
   'datadir.c': ['cold'],

@@ -73,14 +73,6 @@ struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *of, uint64_
     return file;
 }
 
-struct zn_aside_name zn_aside_name(const char *log, uint64_t id)
-{
-    struct zn_aside_name name;
-    snprintf(name.text, sizeof name.text, "removed-%" PRIu64 "-%s", id,
-             zn_datafile_subdirectory(log).name);
-    return name;
-}
-
 struct zn_remove_command zn_remove_command(const char *path, const char *log)
 {
     struct zn_remove_command command;

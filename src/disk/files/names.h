@@ -25,6 +25,9 @@
 #define ZN_NEW_SNAPSHOT_NAME "snapshot.new"
 #define ZN_INCOMING_NAME "incoming.new"
 
+/* In or beside the data directory: the record of the disk of a log's scheduled backups. */
+#define ZN_BACKUP_DISK_PREFIX "backup-disk"
+
 /* Beside the data directory of a service, for the election of a worker. */
 #define ZN_WORKERS_LOCK "workers.lock"
 
@@ -33,6 +36,8 @@
 
 /* In a directory of backups, each file is named after its log's subdirectory, plus this suffix. */
 #define ZN_BACKUP_SUFFIX ".backup"
+/* The name of a backup that is still being written starts with this prefix. */
+#define ZN_NEW_BACKUP_PREFIX ".zmqnet-backup-"
 
 #define ZN_DATAFILE_NAME_MAX 80
 
@@ -70,13 +75,6 @@ const char *zn_datafile_log(const struct zn_datafile *file);
 /* Parses a file name. Returns false if the name is not ours in this location, or is the lock
  * file. */
 bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_datafile *file);
-
-/* The name of a removed subdirectory: removed-ID-SUBDIRECTORY. This name does not count as ours, so
- * zmqnet never reads or deletes such a directory. */
-struct zn_aside_name {
-    char text[ZN_DATAFILE_NAME_MAX + 32];
-};
-struct zn_aside_name zn_aside_name(const char *log, uint64_t id);
 
 /* For messages: the command that removes this log from this data directory, in backticks. If `path`
  * is NULL or long, the command has a placeholder instead. */

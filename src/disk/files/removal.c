@@ -8,6 +8,7 @@
 #include "base/names.h"
 #include "base/shard_name.h"
 #include "base/simulation.h"
+#include "disk/files/aside.h"
 #include "disk/files/logdir.h"
 
 static bool is_shard(const char *name)
@@ -35,8 +36,13 @@ static int set_aside(struct zn_log_removal *removal, struct zn_datadir *dir, con
 {
     const struct zn_datafile subdirectory = zn_datafile_subdirectory(name);
     uint64_t id = removal->aside_id != 0 ? removal->aside_id : zn_datadir_new_id(0);
-    if (zn_fs_rename(dir->fd, subdirectory.name, zn_aside_name(name, id).text) != 0)
+    struct stat attributes;
+    if (zn_fs_lstat(dir->fd, subdirectory.name, &attributes) != 0)
         return errno == ENOENT ? 0 : zn_fault_io(fault, subdirectory.name, errno);
+    const int error =
+        zn_aside_move(dir->fd, subdirectory.name, zn_aside_removed_name(name, id).text);
+    if (error != 0)
+        return zn_fault_io(fault, subdirectory.name, error);
     removal->aside_id = id;
     if (!zn_manifest_entries_find(&dir->entries, name)) /* otherwise forget() counts it */
         count_removed(removal, name);

@@ -2,12 +2,12 @@
 /*
  * `zmqnet remove`: the operator removes a log from the data directory of a stopped replica.
  *
- * The subdirectories of the log are renamed to removed-ID-SUBDIRECTORY, which is not a name of
- * ours. Then the manifest forgets the log, so its records in the WAL no longer count.
+ * The subdirectories of the log become old copies with the names removed-ID-SUBDIRECTORY (aside.h).
+ * Then the manifest forgets the log, so its records in the WAL no longer count.
  *
  * Every step can be repeated, so running the removal again completes an interrupted one. A replica
- * that starts in between is safe too, because it finds a subdirectory that is missing though the
- * manifest names it, and treats that as data loss (logdir.h).
+ * that starts in between is safe too, because it finds a subdirectory that is missing or damaged
+ * though the manifest names it, and treats that as data loss (logdir.h).
  */
 #ifndef ZN_DISK_FILES_REMOVAL_H
 #define ZN_DISK_FILES_REMOVAL_H

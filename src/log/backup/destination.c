@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "disk/files/names.h"
 #include "os/entropy.h"
 #include "os/file.h"
 #include "os/poller.h"
@@ -189,7 +190,7 @@ int zn_destination_open(struct zn_destination *to)
         return zn_fs_fstat(to->fd, &to->file);
     if (to->is_stream)
         return open_stream(to);
-    snprintf(to->temporary, sizeof to->temporary, ".zmqnet-backup-%016" PRIx64,
+    snprintf(to->temporary, sizeof to->temporary, ZN_NEW_BACKUP_PREFIX "%016" PRIx64,
              zn_rand_incarnation());
     return create_temporary(to);
 }

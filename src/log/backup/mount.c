@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "disk/files/names.h"
 #include "log/backup/destination.h"
 #include "os/file.h"
 
@@ -57,7 +58,8 @@ int zn_mount_find(const char *path, struct zn_mount *mount)
 
 static void name_record(const struct zn_mount_record *record, char name[NAME_MAX + 1])
 {
-    snprintf(name, NAME_MAX + 1, "backup-disk%s%s", record->log[0] ? "-" : "", record->log);
+    snprintf(name, NAME_MAX + 1, ZN_BACKUP_DISK_PREFIX "%s%s", record->log[0] ? "-" : "",
+             record->log);
 }
 
 /* Skips the slashes and the "." components at the start of a path. */
