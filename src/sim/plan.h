@@ -139,7 +139,9 @@
     X(disk_fills, 0, 0, 1) /* if 0, a quarter of the disk stays free however much is written */    \
     X(direct_io, 0, 0, 1)                                                                          \
     X(direct_io_fails, 0, 0, 1)                                                                    \
-    X(uring, 0, 0, 1)
+    X(uring, 0, 0, 1)                                                                              \
+    X(overlay, 0, 0, 1)      /* no directory can be renamed */                                     \
+    X(mounted_logs, 0, 0, 1) /* the directory of a managed machine's logs is a mount point */
 
 enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
 

@@ -6,6 +6,7 @@
 
 #include "base/limits.h"
 #include "base/names.h"
+#include "mesh/peers/managed.h"
 #include "mesh/peers/placement.h"
 
 #define SHARDED_LOG "list"
@@ -34,6 +35,8 @@ static struct sim_machine *machine_new(const char *name, const struct sim_plan *
         .direct_io = plan->direct_io,
         .direct_io_fails = plan->direct_io_fails,
         .uring = plan->uring,
+        .is_overlay = plan->overlay,
+        .mount_point = plan->mounted_logs ? SIM_MACHINE_DIR "/" ZN_MACHINE_LOGS : nullptr,
     };
     return sim_machine_new(name, &hardware);
 }

@@ -284,6 +284,17 @@ void sim_directory_rename(struct sim_inode *directory, const char *from, const c
     set_name(directory, sim_directory_find(directory, from), to);
 }
 
+void sim_directory_move(struct sim_inode *source, const char *from, struct sim_inode *target,
+                        const char *to)
+{
+    struct sim_inode *inode = sim_directory_find(source, from);
+    set_name(source, inode, "");
+    set_name(target, inode, to);
+    inode->parent = target;
+    sim_directory_sync(source);
+    sim_directory_sync(target);
+}
+
 uint64_t sim_directory_bytes(const struct sim_inode *directory)
 {
     uint64_t bytes = 0;

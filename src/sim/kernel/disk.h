@@ -85,6 +85,10 @@ struct sim_inode *sim_directory_create(struct sim_disk *disk, struct sim_inode *
                                        const char *name, bool is_directory);
 /* Renames `from`, which must exist. If `to` is "", unlinks `from` instead. */
 void sim_directory_rename(struct sim_inode *directory, const char *from, const char *to);
+/* Renames a file into another directory. Both directories become durable, because the rename must
+ * be atomic. */
+void sim_directory_move(struct sim_inode *source, const char *from, struct sim_inode *target,
+                        const char *to);
 void sim_directory_sync(struct sim_inode *directory);
 /* Returns whether the inode's name, and the names of all directories above it, would survive a
  * power loss. */

@@ -216,6 +216,13 @@ int zn_fs_mkdir(int dir, const char *name)
     return 0;
 }
 
+static bool is_mount_point(const struct sim_inode *inode)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    return machine->hardware.mount_point &&
+           inode == sim_disk_find(machine->disk, machine->hardware.mount_point);
+}
+
 int zn_fs_rename(int dir, const char *from, const char *to)
 {
     struct lookup source, target;
@@ -223,8 +230,16 @@ int zn_fs_rename(int dir, const char *from, const char *to)
         return -1;
     if (!source.inode)
         return sim_errno(ENOENT);
-    assert(source.directory == target.directory);
-    sim_directory_rename(source.directory, source.name, target.name);
+    if (is_mount_point(source.inode))
+        return sim_errno(EBUSY);
+    if (source.inode->is_directory && sim_this_machine()->hardware.is_overlay)
+        return sim_errno(EXDEV);
+    if (target.inode && target.inode->links.n > 0)
+        return sim_errno(ENOTEMPTY);
+    if (source.directory == target.directory)
+        sim_directory_rename(source.directory, source.name, target.name);
+    else
+        sim_directory_move(source.directory, source.name, target.directory, target.name);
     name_changed("rename", from, to);
     return 0;
 }
@@ -248,6 +263,10 @@ int zn_fs_rmdir(int dir, const char *name)
         return -1;
     if (!found.inode)
         return sim_errno(ENOENT);
+    if (!found.inode->is_directory)
+        return sim_errno(ENOTDIR);
+    if (is_mount_point(found.inode))
+        return sim_errno(EBUSY);
     if (found.inode->links.n > 0)
         return sim_errno(ENOTEMPTY);
     sim_directory_rename(found.directory, found.name, "");

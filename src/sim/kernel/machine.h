@@ -91,6 +91,8 @@ struct sim_hardware {
     bool direct_io;       /* the file system supports O_DIRECT */
     bool direct_io_fails; /* open() accepts O_DIRECT, but reads and writes then fail with EINVAL */
     bool uring;
+    bool is_overlay; /* renaming a directory fails with EXDEV, as in a lower layer of overlayfs */
+    const char *mount_point; /* a directory that cannot be renamed or removed, or nullptr */
 };
 
 struct sim_machine {
