@@ -78,11 +78,9 @@ static enum zn_edit_verdict refresh(struct zn_cluster *cluster, struct zmqnet_di
         return wait_because(diag, "this machine has just left the cluster");
     if (!cluster->is_installed && zn_cluster_install(cluster, diag) != 0)
         return ZN_VERDICT_BLOCKED;
-    if (cluster->unrestored.text[0]) {
-        zn_error_set(diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
+    if (zn_catalog_check(&cluster->state.catalog, ZN_OPERATION_EDIT, diag) != 0)
         return ZN_VERDICT_REFUSED;
-    }
-    if (cluster->state.restores)
+    if (cluster->life == ZN_LIFE_RESTORING)
         return wait_because(diag, "this machine is still restoring its data after a recovery");
     return cluster->view.answered != 0 ? ZN_VERDICT_CHANGED : wait_because(diag, "out of memory");
 }
@@ -247,7 +245,8 @@ bool zn_changes_continue(struct zn_cluster *cluster)
     struct zmqnet_diag unread;
     if (is_rotating(state))
         continue_rotation(cluster, &unread);
-    if (state->standing != ZN_JOINED || !zn_edit_has_open_step(&state->document, wall_s()))
+    if (state->standing != ZN_JOINED ||
+        !zn_edit_has_open_step(&state->document, &cluster->view, wall_s()))
         return is_rotating(state);
     if (zn_system_log_is_leader(cluster))
         take_step(cluster);

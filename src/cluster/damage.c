@@ -9,9 +9,7 @@
  */
 #include "base/errors.h"
 #include "cluster/internal.h"
-#include "disk/driver/logstore.h"
 #include "disk/files/logdir.h"
-#include "log/actor/actor.h"
 #include "os/entropy.h"
 
 /* `dir` is the machine's directory, or the directory of its logs. */
@@ -31,11 +29,21 @@ static int set_aside(struct zn_cluster *cluster, int dir, const char *name, cons
     return 0;
 }
 
+static bool knows_logs(const struct zn_catalog *catalog)
+{
+    ZN_EACH_LOG (row, catalog)
+        if (row->is_known)
+            return true;
+    return false;
+}
+
 static void lose_known_logs(struct zn_cluster *cluster)
 {
-    struct zn_machine_state *state = &cluster->state;
-    while (state->known_logs.n > 0)
-        zn_log_names_add(&state->lost_logs, state->known_logs.at[--state->known_logs.n]);
+    ZN_EACH_LOG (row, &cluster->state.catalog) {
+        if (row->is_known)
+            row->data = ZN_DATA_LOST;
+        row->is_known = false;
+    }
     cluster->is_stored = false;
 }
 
@@ -52,16 +60,18 @@ static int lose_all_logs(struct zn_cluster *cluster, bool has_files, struct zmqn
 static int check_log(struct zn_cluster *cluster, struct zn_datadir *dir, const char *name,
                      struct zmqnet_diag *diag)
 {
-    struct zn_log_names *lost = &cluster->state.lost_logs;
-    size_t lost_n = lost->n;
+    auto row = zn_catalog_add(&cluster->state.catalog, name);
+    if (!row)
+        return zn_machine_fail_for_logs(cluster->dir, diag);
+    const enum zn_log_data before = row->data;
     struct zn_logdir log;
     struct zn_fault fault;
     int rc = zn_logdir_read(&log, dir, name, &fault);
     if (rc == ZMQNET_EPROTO || (rc == 0 && log.metadata.storage_id == 0))
-        zn_log_names_add(lost, name);
-    else if (rc == 0 && log.metadata.origin.group_id != 0) /* the data is back */
-        zn_log_names_erase(lost, name);
-    cluster->is_stored &= lost->n == lost_n;
+        row->data = ZN_DATA_LOST;
+    else if (rc == 0 && log.metadata.origin.group_id != 0) /* lost data may be back */
+        row->data = ZN_DATA_STORED;
+    cluster->is_stored &= (row->data == ZN_DATA_LOST) == (before == ZN_DATA_LOST);
     zn_logdir_close(&log);
     if (rc != ZMQNET_EPROTO)
         return 0;
@@ -72,17 +82,15 @@ static int check_log(struct zn_cluster *cluster, struct zn_datadir *dir, const c
 static int check_logs(struct zn_cluster *cluster, struct zn_datadir *dir,
                       const struct zn_manifest_entries *entries, struct zmqnet_diag *diag)
 {
-    struct zn_machine_state *state = &cluster->state;
-    struct zn_log_names removed = state->known_logs;
-    for (size_t i = 0; i < entries->n; i++) {
-        zn_log_names_erase(&removed, entries->at[i].log);
+    for (size_t i = 0; i < entries->n; i++)
         if (check_log(cluster, dir, entries->at[i].log, diag) != 0)
             return diag->code;
-    }
     /* Only `zmqnet remove` takes a log out of the manifest. Such a log may begin again. */
-    for (size_t i = 0; i < removed.n; i++) {
-        zn_log_names_erase(&state->known_logs, removed.at[i]);
-        zn_log_names_erase(&state->lost_logs, removed.at[i]);
+    ZN_EACH_LOG (row, &cluster->state.catalog) {
+        if (!row->is_known || zn_manifest_entries_find(entries, row->name))
+            continue;
+        row->is_known = false;
+        row->data = ZN_DATA_NONE;
         cluster->is_stored = false;
     }
     return 0;
@@ -115,7 +123,7 @@ int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag)
     struct zn_listing listing = {0};
     struct zn_fault fault;
     int rc = 0;
-    if (cluster->state.known_logs.n == 0)
+    if (!knows_logs(&cluster->state.catalog))
         return 0;
     if (zn_datadir_open(&dir, cluster->log_dir.text, &fault) == 0 &&
         zn_listing_read(&listing, dir.fd, ZN_IN_DATADIR, &fault) == 0)
@@ -129,16 +137,17 @@ int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 
 void zn_damage_note_logs(struct zn_cluster *cluster)
 {
-    struct zn_log_names *known = &cluster->state.known_logs;
-    const struct zn_logs *logs = zn_logs_of(cluster->node);
-    zmqnet_raft *open[ZN_RAFT_LOGS_MAX];
+    struct zn_machine_state *state = &cluster->state;
     struct zmqnet_diag unread;
-    size_t known_n = known->n;
-    for (size_t i = logs ? zn_logs_list(logs, open) : 0; i-- > 0;) {
-        zn_log_names_add(known, open[i]->actor->options->name);
-        if (known_n == 0)
-            cluster->state.wal_id = zn_logstore_wal_id(open[i]->actor->store);
+    const bool knew_any = knows_logs(&state->catalog);
+    bool has_changed = false;
+    ZN_EACH_LOG (row, &state->catalog) {
+        if (!row->open || row->is_known || state->awaits_set_up)
+            continue;
+        has_changed = row->is_known = true;
+        if (!knew_any)
+            state->wal_id = cluster->open_wal_id;
     }
-    if (known->n != known_n)
+    if (has_changed)
         (void)zn_cluster_commit(cluster, &unread);
 }

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "base/errors.h"
+#include "base/shard_name.h"
 #include "cluster/state.h"
 #include "disk/files/datadir.h"
 #include "disk/files/inspect.h"
@@ -238,25 +239,6 @@ void zn_machine_dissolve(const char *dir)
     zn_fs_close(&fd);
 }
 
-static void add_if_log(const char *entry, void *arg)
-{
-    struct zn_log_names *names = arg;
-    struct zn_datafile file;
-    if (zn_datafile_parse(entry, ZN_IN_DATADIR, &file) && file.kind == ZN_DATAFILE_SUBDIRECTORY &&
-        names->n < ZN_RAFT_LOGS_MAX)
-        snprintf(names->at[names->n++], sizeof *names->at, "%s", zn_datafile_log(&file));
-}
-
-static void add_if_backup(const char *entry, void *names)
-{
-    char subdirectory[NAME_MAX + 1];
-    const char *suffix = strrchr(entry, '.');
-    if (!suffix || strcmp(suffix, ZN_BACKUP_SUFFIX) != 0)
-        return;
-    snprintf(subdirectory, sizeof subdirectory, "%.*s", (int)(suffix - entry), entry);
-    add_if_log(subdirectory, names);
-}
-
 /* A missing directory counts as empty. */
 static int list_entries(const char *path, void (*visit)(const char *entry, void *arg), void *arg,
                         struct zmqnet_diag *diag)
@@ -269,65 +251,123 @@ static int list_entries(const char *path, void (*visit)(const char *entry, void 
     return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path, ": %s", strerror(error));
 }
 
+int zn_machine_fail_for_logs(const char *dir, struct zmqnet_diag *diag)
+{
+    return zn_error_set_for_path(diag, ZMQNET_EFULL, dir,
+                                 " has more than %d logs. Remove the logs that are no longer "
+                                 "needed, with `zmqnet remove`",
+                                 ZN_CATALOG_MAX);
+}
+
+struct scan {
+    const char *dir;
+    struct zn_catalog *catalog;
+    bool is_full;
+};
+
+static struct zn_catalog_row *add_row(struct scan *scan, const char *log)
+{
+    struct zn_shard_name shard;
+    auto row = zn_catalog_add(scan->catalog, zn_shard_name_parse(log, &shard) ? shard.log : log);
+    scan->is_full |= !row;
+    return row;
+}
+
+/* Returns nullptr unless the name is that of a log's subdirectory. */
+static struct zn_catalog_row *add_row_for(struct scan *scan, const char *subdirectory)
+{
+    struct zn_datafile file;
+    if (!zn_datafile_parse(subdirectory, ZN_IN_DATADIR, &file) ||
+        file.kind != ZN_DATAFILE_SUBDIRECTORY)
+        return nullptr;
+    return add_row(scan, zn_datafile_log(&file));
+}
+
 /* Each attempt to open a log leaves a subdirectory, even if the attempt fails. */
-static bool may_have_begun(const char *log_dir, const char *log)
+static bool may_have_begun(const char *subdirectory)
 {
     struct zn_metadata metadata = {0};
     struct zn_mirror mirror;
     struct zn_fault fault;
-    const struct zn_path path = zn_path_in(log_dir, zn_datafile_subdirectory(log).name);
-    int fd = zn_fs_open(AT_FDCWD, path.text, O_RDONLY | O_DIRECTORY);
+    int fd = zn_fs_open(AT_FDCWD, subdirectory, O_RDONLY | O_DIRECTORY);
     bool may_have = true;
     if (fd >= 0 && zn_metadata_read(fd, &mirror, &metadata, &fault) == 0)
-        may_have = metadata.origin.group_id != 0;
+        may_have = metadata.origin.group_id != 0 || metadata.bootstrap.identity.log_id != 0;
     else if (fd >= 0)
         may_have =
-            zn_fs_access(zn_path_in(path.text, ZN_METADATA_NAME).text) == 0 || errno != ENOENT;
+            zn_fs_access(zn_path_in(subdirectory, ZN_METADATA_NAME).text) == 0 || errno != ENOENT;
     zn_metadata_free(&metadata);
     zn_fs_close(&fd);
     return may_have;
 }
 
-int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag)
+static void add_if_log(const char *entry, void *arg)
 {
-    names->n = 0;
-    int rc = list_entries(log_dir, add_if_log, names, diag);
-    for (size_t i = names->n; i-- > 0;)
-        if (!may_have_begun(log_dir, names->at[i]))
-            memmove(names->at[i], names->at[--names->n], sizeof *names->at);
-    return rc;
+    struct scan *scan = arg;
+    auto row = add_row_for(scan, entry);
+    if (row && row->data == ZN_DATA_NONE && may_have_begun(zn_path_in(scan->dir, entry).text))
+        row->data = ZN_DATA_STORED;
 }
 
-void zn_machine_list_manifest(const char *log_dir, struct zn_log_names *names)
+/* A log whose subdirectory is gone is still in the manifest. */
+static void add_logs_of_manifest(struct scan *scan)
 {
     struct zn_manifest_entries entries = {};
     struct zn_manifest manifest;
     struct zn_mirror mirror;
     struct zn_fault fault;
-    names->n = 0;
-    int fd = zn_fs_open(AT_FDCWD, log_dir, O_RDONLY | O_DIRECTORY);
+    int fd = zn_fs_open(AT_FDCWD, scan->dir, O_RDONLY | O_DIRECTORY);
     if (fd >= 0 && zn_manifest_read(fd, &mirror, &manifest, &entries, &fault) == 0)
         for (size_t i = 0; i < entries.n; i++)
-            zn_log_names_add(names, entries.at[i].log);
+            (void)add_row(scan, entries.at[i].log);
     zn_manifest_entries_free(&entries);
     zn_fs_close(&fd);
+}
+
+int zn_machine_list_logs(const char *log_dir, struct zn_catalog *catalog, struct zmqnet_diag *diag)
+{
+    struct scan scan = {log_dir, catalog, false};
+    int rc = list_entries(log_dir, add_if_log, &scan, diag);
+    add_logs_of_manifest(&scan);
+    return rc == 0 && scan.is_full ? zn_machine_fail_for_logs(log_dir, diag) : rc;
+}
+
+static void add_if_backup(const char *entry, void *scan)
+{
+    char subdirectory[NAME_MAX + 1];
+    const char *suffix = strrchr(entry, '.');
+    if (!suffix || strcmp(suffix, ZN_BACKUP_SUFFIX) != 0)
+        return;
+    snprintf(subdirectory, sizeof subdirectory, "%.*s", (int)(suffix - entry), entry);
+    auto row = add_row_for(scan, subdirectory);
+    if (row)
+        row->has_backup = true;
+}
+
+int zn_machine_list_backups(const char *recovery_dir, struct zn_catalog *catalog,
+                            struct zmqnet_diag *diag)
+{
+    struct scan scan = {recovery_dir, catalog, false};
+    int rc = list_entries(recovery_dir, add_if_backup, &scan, diag);
+    return rc == 0 && scan.is_full ? zn_machine_fail_for_logs(recovery_dir, diag) : rc;
 }
 
 /* Files that cannot be read count as data. Opening the machine then reports them. */
 static bool has_data(const char *dir)
 {
     struct zmqnet_diag unread;
-    struct zn_log_names logs;
+    struct zn_catalog logs = {};
     struct zn_machine_state *state = calloc(1, sizeof *state);
     if (!state)
         return false;
     const int rc = zn_state_load(state, dir, &unread);
-    const bool has_cluster = rc < 0 || (rc == 0 && state->standing != ZN_UNJOINED);
+    const bool has_cluster =
+        rc < 0 || (rc == 0 && state->standing != ZN_UNJOINED && !state->awaits_set_up);
     zn_state_clear(state);
     free(state);
     return has_cluster || zn_fs_access(zn_path_in(dir, ZN_MANIFEST_NAME).text) == 0 ||
            zn_machine_list_logs(zn_path_in(dir, ZN_MACHINE_LOGS).text, &logs, &unread) != 0 ||
-           logs.n > 0;
+           zn_catalog_has(&logs, ZN_DATA_STORED);
 }
 
 int zn_machine_check_without_token(const char *dir, const char *absence, struct zmqnet_diag *diag)
@@ -340,13 +380,6 @@ int zn_machine_check_without_token(const char *dir, const char *absence, struct 
                                  "ZMQNET_JOIN_FILE. To start a new cluster, set "
                                  "ZMQNET_CREATE=1",
                                  absence);
-}
-
-int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
-                            struct zmqnet_diag *diag)
-{
-    names->n = 0;
-    return list_entries(recovery_dir, add_if_backup, names, diag);
 }
 
 static void note_if_foreign(const char *entry, void *has_foreign)

@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 #include "base/limits.h"
-#include "cluster/log_names.h"
+#include "cluster/core/catalog.h"
 #include "os/fs.h"
 #include "zmqnet.h"
 
@@ -62,14 +62,18 @@ enum zn_logs_found {
 /* Returns 0, or the code of `diag`. Changes nothing. */
 int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqnet_diag *diag);
 
-/* Lists the logs that have been bootstrapped or joined in `log_dir`, and those whose metadata
- * cannot be read. Returns 0, or the code of `diag`. */
-int zn_machine_list_logs(const char *log_dir, struct zn_log_names *names, struct zmqnet_diag *diag);
-/* The same for the logs that have a backup in `recovery_dir`. */
-int zn_machine_list_backups(const char *recovery_dir, struct zn_log_names *names,
-                            struct zmqnet_diag *diag);
-/* Lists the logs that the manifest of `log_dir` names, or none if it cannot be read. */
-void zn_machine_list_manifest(const char *log_dir, struct zn_log_names *names);
+/* The next three functions return 0, or the code of `diag`. A missing directory counts as empty. */
+
+/* Gives each log in a data directory a row, and marks it as stored if it has begun there. The
+ * shards of a log share its row. A lost log stays lost. */
+[[nodiscard]] int zn_machine_list_logs(const char *log_dir, struct zn_catalog *catalog,
+                                       struct zmqnet_diag *diag);
+/* Marks the logs that have a backup in `recovery_dir`. */
+[[nodiscard]] int zn_machine_list_backups(const char *recovery_dir, struct zn_catalog *catalog,
+                                          struct zmqnet_diag *diag);
+/* Explains that the catalog is full. */
+int zn_machine_fail_for_logs(const char *dir, struct zmqnet_diag *diag);
+
 /* Returns false if the directory has a file that no log has created, or cannot be listed. */
 bool zn_machine_has_only_own_files(const char *log_dir);
 

@@ -104,7 +104,9 @@ void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const c
 static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *text, size_t size)
 {
     const struct zn_machine_state *state = &cluster->state;
-    if (state->standing > ZN_JOINED && !cluster->first_join.token) {
+    const enum zn_life life = cluster->life;
+    struct zmqnet_diag obstacle;
+    if (life == ZN_LIFE_FENCED) {
         snprintf(text, size,
                  "It keeps its data, and serves nothing. To use it again, create a token at a "
                  "machine of the cluster (zmqnet cluster invite), and join with that token "
@@ -124,14 +126,16 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
         snprintf(text, size, "The machine keeps trying, but %.470s", cluster->join_obstacle.text);
         return ZMQNET_PROBLEM_NOT_SERVING;
     }
-    if (zn_cluster_needed_suspension(cluster) != ZN_SUSPEND_NOTHING) {
+    if (!zn_life_traits(life)->takes_calls) {
         snprintf(text, size, "%s",
-                 state->aside_id != 0 ? "Its program must close the service, and open it again"
-                                      : "Wait until the join or the recovery has ended");
+                 life == ZN_LIFE_SWITCH_DUE || life == ZN_LIFE_ENDED
+                     ? "Its program must close the service, and open it again"
+                     : "Wait until the join or the recovery has ended");
         return ZMQNET_PROBLEM_NOT_SERVING;
     }
-    if (cluster->unrestored.text[0]) {
-        snprintf(text, size, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
+    if (life == ZN_LIFE_RESTORING && is_running(cluster) &&
+        zn_catalog_check(&state->catalog, ZN_OPERATION_EDIT, &obstacle) != 0) {
+        snprintf(text, size, "%.500s", obstacle.text);
         return ZMQNET_PROBLEM_CHANGE_BLOCKED;
     }
     if (cluster->sibling[0]) {
@@ -153,26 +157,14 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
     return 0;
 }
 
-static enum zmqnet_cluster_state public_state(struct zn_cluster *cluster)
-{
-    struct zn_machine_state *state = &cluster->state;
-    if (cluster->first_join.token || state->standing == ZN_UNJOINED)
-        return ZMQNET_CLUSTER_JOINING;
-    if (state->standing != ZN_JOINED)
-        return ZMQNET_CLUSTER_FENCED;
-    /* The node may not have the version that promotes this machine yet. */
-    bool was_joining = cluster->shared.state == ZMQNET_CLUSTER_JOINING;
-    bool is_joining = zn_state_self(state)->phase == ZN_MACHINE_JOINING ||
-                      (was_joining && (!cluster->is_installed || cluster->shared.end.code != 0));
-    return is_joining ? ZMQNET_CLUSTER_JOINING : ZMQNET_CLUSTER_MEMBER;
-}
-
 void zn_cluster_publish(struct zn_cluster *cluster)
 {
     struct zn_cluster_shared *shared = &cluster->shared;
+    const enum zmqnet_cluster_state shown = zn_life_traits(cluster->life)->shown;
     zn_mutex_lock(&shared->lock);
     shared->problem_code = find_problem(cluster, shared->problem, sizeof shared->problem);
-    shared->state = public_state(cluster);
+    if (shown != ZMQNET_CLUSTER_UNMANAGED)
+        shared->state = shown;
     zn_mutex_unlock(&shared->lock);
 }
 
@@ -188,40 +180,49 @@ void zn_cluster_end(struct zn_cluster *cluster, const struct zmqnet_diag *why)
         cluster->on_end(why, cluster->arg);
 }
 
-/* ---- suspending the node ---- */
-
-enum zn_suspension zn_cluster_needed_suspension(const struct zn_cluster *cluster)
-{
-    const struct zn_machine_state *state = &cluster->state;
-    if (state->standing != ZN_JOINED || state->aside_id != 0)
-        return ZN_SUSPEND_VOTING;
-    return cluster->suspension;
-}
+/* ---- the machine's life ---- */
 
 void zn_cluster_apply_suspension(struct zn_cluster *cluster)
 {
+    const struct zn_life_traits *traits = zn_life_traits(cluster->shown.life);
     struct zn_logs *logs = zn_logs_of(cluster->node);
-    zn_node_suspend(cluster->node, cluster->shown.suspension != ZN_SUSPEND_NOTHING);
+    enum zn_suspension suspension = traits->takes_calls ? ZN_SUSPEND_NOTHING : ZN_SUSPEND_CALLS;
+    zn_node_suspend(cluster->node, !traits->takes_calls);
     if (logs)
-        zn_logs_suspend(logs, cluster->shown.suspension);
+        zn_logs_suspend(logs, traits->votes ? suspension : ZN_SUSPEND_VOTING);
 }
 
-static void show_suspension(struct zn_cluster *cluster, void *arg)
+/* The thread waits meanwhile, so its life does not change. */
+static void show_life(struct zn_cluster *cluster, void *)
 {
-    enum zn_suspension suspension = *(enum zn_suspension *)arg;
-    if (cluster->shown.suspension == suspension)
+    const struct zn_life_traits *before = zn_life_traits(cluster->shown.life);
+    const struct zn_life_traits *after = zn_life_traits(cluster->life);
+    cluster->shown.life = cluster->life;
+    if (before->takes_calls != after->takes_calls || before->votes != after->votes)
+        zn_cluster_apply_suspension(cluster);
+}
+
+void zn_cluster_move(struct zn_cluster *cluster, enum zn_life life)
+{
+    if (life == cluster->life)
         return;
-    cluster->shown.suspension = suspension;
-    zn_cluster_apply_suspension(cluster);
+    assert(zn_life_may_follow(life, cluster->life));
+    cluster->life = life;
+    if (is_running(cluster))
+        (void)zn_cluster_in_loop(cluster, show_life, nullptr);
+    else
+        cluster->shown.life = life;
+    zn_cluster_publish(cluster);
 }
 
-void zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspension)
+void zn_cluster_settle(struct zn_cluster *cluster)
 {
-    cluster->suspension = suspension;
-    suspension = zn_cluster_needed_suspension(cluster);
-    if (is_running(cluster))
-        (void)zn_cluster_in_loop(cluster, show_suspension, &suspension);
-    zn_cluster_publish(cluster);
+    const enum zn_life life = cluster->life, next = zn_state_life(&cluster->state);
+    /* A joiner advances only when its node has the document that admits or promotes it. */
+    const bool awaits_node = (life == ZN_LIFE_APPLYING || life == ZN_LIFE_CATCHING_UP) &&
+                             zn_life_traits(next)->takes_calls && !cluster->is_installed;
+    if (life != ZN_LIFE_ENDED && !awaits_node)
+        zn_cluster_move(cluster, next);
 }
 
 /* ---- passing the state to the node ---- */
@@ -229,7 +230,6 @@ void zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspensio
 struct installation {
     zmqnet_peers *peers;
     struct zn_document *document; /* the loop exchanges it for its previous one */
-    enum zn_suspension suspension;
     struct zmqnet_diag *diag;
 };
 
@@ -243,14 +243,12 @@ static void install_in_loop(struct zn_cluster *cluster, void *arg)
     struct zn_document *previous = cluster->shown.document;
     cluster->shown.document = installation->document;
     installation->document = previous;
-    show_suspension(cluster, &installation->suspension);
 }
 
 static int pass_to_node(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 {
     const struct zn_machine_state *state = &cluster->state;
-    struct installation installation = {.suspension = zn_cluster_needed_suspension(cluster),
-                                        .diag = diag};
+    struct installation installation = {.diag = diag};
     bool is_joined = state->standing == ZN_JOINED;
     if (is_joined && (installation.document = malloc(sizeof *installation.document)))
         *installation.document = state->document;

@@ -15,10 +15,10 @@
  *   sync.c        asks the other machines for documents and reports, and finds their addresses
  *   system_log.c  the log that orders the versions of the document
  *   damage.c      lets a machine start although the directory of its logs is damaged
- *   install.c     stores the state, and then passes it to the node
+ *   inventory.c   brings the catalog of logs up to date
+ *   install.c     changes the machine's life, stores its state, and passes both to the node
  *   directory.c   the machine's directory
  *   state.c       the machine's file
- *   log_names.c   a set of the names of logs
  */
 #ifndef ZN_CLUSTER_INTERNAL_H
 #define ZN_CLUSTER_INTERNAL_H
@@ -79,8 +79,9 @@ struct zn_cluster_shared {
 /* What the loop has last been given by zn_cluster_install(). */
 struct zn_cluster_shown {
     struct zn_document *document; /* NULL unless the machine is JOINED */
-    enum zn_suspension suspension;
-    char problem[512]; /* for the last status */
+    enum zn_life life;
+    struct zn_catalog catalog; /* as of the start of the node */
+    char problem[512];         /* for the last status */
 };
 
 /* The option `join`, until the thread has used it. */
@@ -97,8 +98,7 @@ struct zn_cluster {
     char dir[PATH_MAX];
     int dir_fd; /* holds the lock */
     struct zn_path log_dir, recovery_dir;
-    struct zn_log_names stored_logs; /* the logs that had begun in `log_dir` before the open */
-    bool has_stand_in_logs;          /* `log_dir` is ZN_STAND_IN_DIR */
+    bool has_stand_in_logs; /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
     bool is_reachable;                    /* it listens on the network */
@@ -116,16 +116,16 @@ struct zn_cluster {
     pthread_t thread;
 
     /* These belong to the thread, and before that to zmqnet_cluster_open(). */
+    enum zn_life life; /* only zn_cluster_move() changes it after the open */
     struct zn_machine_state state;
+    uint64_t open_wal_id; /* identifies the directory of the open logs */
     struct zn_first_join first_join;
-    enum zn_suspension suspension;    /* of a join or a recovery that is in progress */
     struct zmqnet_diag join_obstacle; /* why the join in progress has not succeeded; code 0: none */
     bool is_stored, is_installed;     /* the disk and the node have `state` */
     int store_error;                  /* the errno of the last attempt to store it */
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
-    struct zn_name_phrase unrestored; /* a log of the last recovery that is not open; or "" */
 };
 
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat
@@ -159,10 +159,13 @@ int zn_cluster_commit(struct zn_cluster *cluster, struct zmqnet_diag *diag);
 int zn_cluster_install(struct zn_cluster *cluster, struct zmqnet_diag *diag);
 /* Takes a committed document, if it is later than ours. */
 void zn_cluster_adopt(struct zn_cluster *cluster, const json_t *document);
-void zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspension);
+/* Changes the machine's life, and suspends or resumes its node to match. Asserts that the new life
+ * may follow the present one. */
+void zn_cluster_move(struct zn_cluster *cluster, enum zn_life life);
+/* Moves to the life that the stored state calls for. Call it after each operation. */
+void zn_cluster_settle(struct zn_cluster *cluster);
 /* Suspends or resumes the node and its logs, as `shown` says. In the loop. */
 void zn_cluster_apply_suspension(struct zn_cluster *cluster);
-enum zn_suspension zn_cluster_needed_suspension(const struct zn_cluster *cluster);
 /* Derives the public state and the problem from the thread's members. */
 void zn_cluster_publish(struct zn_cluster *cluster);
 /* Tells the program to close the node. Any thread. */
@@ -179,13 +182,24 @@ char *zn_answer_to_text(struct zn_answer *answer);
 /* Returns the verdict of an answer, and sets `diag` unless it is DONE. Any thread. */
 enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *diag);
 
+/* ---- inventory.c: in the thread, or before the node runs ---- */
+
+/* These update cluster->state.catalog, and return 0 or the code of `diag`. */
+
+[[nodiscard]] int zn_inventory_take(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+/* Adds only the logs that the program has opened. Call it just before the node runs. */
+[[nodiscard]] int zn_inventory_add_open_logs(struct zn_cluster *cluster, struct zmqnet_diag *diag);
+/* Takes the inventory, and fails if a log is an obstacle to the operation. */
+[[nodiscard]] int zn_inventory_check(struct zn_cluster *cluster, enum zn_operation operation,
+                                     struct zmqnet_diag *diag);
+
 /* ---- damage.c ---- */
 
 /* Sets aside the files that would keep a log from starting, and notes the lost logs. Call it before
  * any log is opened. Returns 0, or the code of `diag`. */
 int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag);
-/* Stores the names of the open logs, so that a later start notices their loss. Call it before the
- * node runs. If the write fails, the thread repeats it. */
+/* Stores that the catalog's open logs are known, so that a later start notices their loss. If the
+ * write fails, the thread repeats it. */
 void zn_damage_note_logs(struct zn_cluster *cluster);
 
 /* ---- system_log.c ---- */
@@ -244,16 +258,11 @@ bool zn_changes_continue(struct zn_cluster *cluster);
 
 /* ---- recover.c ---- */
 
-/* Serves zmqnet_cluster_recover(). `backup` may be NULL. */
+/* Serves zmqnet_cluster_recover(). `backup` may be NULL. The caller settles the life. */
 void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_us,
                 struct zn_answer *answer);
-/* Deletes the backups of a recovery, once the logs have started from them. Sets `unrestored`. */
+/* Deletes the backups of a recovery, once the logs have started from them. */
 void zn_recover_finish(struct zn_cluster *cluster);
-
-#define ZN_UNRESTORED_FORMAT                                                                       \
-    "The last recovery has data of %s, which the program has not opened. Run a release that has "  \
-    "this service. If the data is no longer needed, delete its backup in the "                     \
-    "subdirectory " ZN_RECOVERY_DIR
 
 /* ---- join.c ---- */
 
@@ -262,7 +271,7 @@ const char *zn_join_default_host(const struct zn_token *token);
 bool zn_join_port_is_taken(const char *host, uint16_t port);
 /* Returns the address at which a machine's own clients reach it. */
 void zn_join_own_address(const char *listen_host, uint16_t port, char address[ZN_ENDPOINT_MAX + 1]);
-/* Returns 0, or an error of zmqnet_cluster_join(). */
+/* Returns 0, or an error of zmqnet_cluster_join(). The caller settles the life, or ends it. */
 int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char *name,
             bool sets_aside, uint64_t until_us, struct zmqnet_diag *diag);
 

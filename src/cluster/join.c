@@ -104,13 +104,15 @@ static void on_read(int status, void *arg)
 static void start_reads(struct zn_cluster *cluster, void *arg)
 {
     struct inventory *inventory = arg;
-    const struct zn_logs *logs = zn_logs_of(cluster->node);
-    zmqnet_raft *handles[ZN_RAFT_LOGS_MAX];
-    inventory->n = logs ? zn_logs_list(logs, handles) : 0;
-    for (size_t i = 0; i < inventory->n; i++) {
-        struct contents *contents = &inventory->logs[i];
-        *contents = (struct contents){.raft = handles[i], .waiter = ZN_WAITER_INITIALIZER};
-        int rc = zn_reads_start(handles[i]->calls, inventory->timeout_ms, on_read, contents,
+    inventory->n = 0;
+    ZN_EACH_LOG (row, &cluster->state.catalog) {
+        if (!row->open)
+            continue;
+        struct contents *contents = &inventory->logs[inventory->n++];
+        *contents = (struct contents){.raft = row->open, .waiter = ZN_WAITER_INITIALIZER};
+        int rc = ZMQNET_ECLOSED;
+        if (!row->open->actor->is_detached)
+            rc = zn_reads_start(row->open->calls, inventory->timeout_ms, on_read, contents,
                                 ZN_COMPLETION_DIRECT, ZN_NO_CHARGE);
         if (rc != 0)
             zn_waiter_end(&contents->waiter, rc, NULL);
@@ -129,29 +131,15 @@ static void compare_indexes(struct zn_cluster *cluster, void *arg)
                                      zn_group_summarize(c->raft->group).raft.last_index == c->index;
 }
 
-/* The join would also set aside a log that the program has not opened. */
-static int check_closed_logs(const struct joining *j, const struct inventory *inventory)
-{
-    struct zn_log_names closed;
-    int rc = zn_machine_list_logs(j->cluster->log_dir.text, &closed, j->diag);
-    for (size_t i = 0; i < inventory->n; i++)
-        zn_log_names_erase(&closed, inventory->logs[i].raft->actor->options->name);
-    if (rc != 0 || closed.n == 0)
-        return rc;
-    return zn_error_set(j->diag, ZMQNET_EHASDATA,
-                        "this machine may have data in %s, which the program has not opened. To "
-                        "join anyway, and to keep that data in another directory, set the option "
-                        "`set_aside`",
-                        zn_name_phrase("log", closed.at[0]).text);
-}
-
 /* Returns 0, or the code of `diag`. */
 static int read_logs(const struct joining *j, struct inventory *inventory)
 {
     inventory->timeout_ms = ZN_COMMIT_US / ZN_MS;
+    int rc = zn_inventory_check(j->cluster, ZN_OPERATION_JOIN, j->diag);
+    if (rc != 0)
+        return rc;
     if (!zn_cluster_in_loop(j->cluster, start_reads, inventory))
         return zn_error_set(j->diag, ZMQNET_ECLOSED, "the machine is stopping");
-    int rc = 0;
     for (struct contents *c = inventory->logs; c < inventory->logs + inventory->n; c++) {
         zn_latch_wait(&c->waiter.latch);
         if (c->has_data)
@@ -165,7 +153,7 @@ static int read_logs(const struct joining *j, struct inventory *inventory)
                               "anyway, set the option `set_aside`",
                               zmqnet_error_text(c->waiter.rc));
     }
-    return rc != 0 ? rc : check_closed_logs(j, inventory);
+    return rc;
 }
 
 /* A suspended log cannot be read. So the logs are read first, and must not have grown by the time
@@ -178,11 +166,11 @@ static int suspend_if_empty(const struct joining *j)
         if (rc == ZMQNET_EHASDATA || rc == ZMQNET_ECLOSED)
             return rc;
         if (rc == 0) {
-            zn_cluster_suspend(j->cluster, ZN_SUSPEND_CALLS);
+            zn_cluster_move(j->cluster, ZN_LIFE_MOVING);
             if (zn_cluster_in_loop(j->cluster, compare_indexes, &inventory) &&
                 inventory.is_still_empty)
                 return 0;
-            zn_cluster_suspend(j->cluster, ZN_SUSPEND_NOTHING);
+            zn_cluster_move(j->cluster, ZN_LIFE_INSPECTING);
             rc = zn_error_set(j->diag, ZMQNET_ESTATE,
                               "this machine is too busy to tell whether it has data. Stop its "
                               "callers, or set the option `set_aside`");
@@ -365,11 +353,12 @@ static void enter(const struct joining *j, const struct zn_document *document)
 {
     struct zn_cluster *cluster = j->cluster;
     struct zn_machine_state *state = &cluster->state;
+    assert(cluster->life == ZN_LIFE_APPLYING || cluster->life == ZN_LIFE_MOVING);
     /* A machine that has never had a role has no data, so its node can simply continue. */
     if (state->standing != ZN_UNJOINED || cluster->has_stand_in_logs ||
         strcmp(state->name, j->name) != 0) {
         state->aside_id = zn_rand_incarnation();
-        state->known_logs.n = state->lost_logs.n = 0;
+        state->catalog.n = 0;
     }
     state->standing = ZN_JOINED;
     state->document = *document;
@@ -382,10 +371,9 @@ static void enter(const struct joining *j, const struct zn_document *document)
     state->keys = state->join_keys;
     state->join_keys = NULL;
     memcpy(state->used_invitation, j->invitation->public_key, ZN_KEY_BYTES);
-    state->restores = false;
+    state->restores = state->awaits_set_up = false;
     state->dropped_n = 0;
     cluster->sibling[0] = '\0';
-    cluster->suspension = ZN_SUSPEND_NOTHING;
     memset(&cluster->view, 0, sizeof cluster->view);
 }
 
@@ -425,9 +413,6 @@ static int check_standing(const struct joining *j)
         return 0;
     if (memcmp(state->used_invitation, j->invitation->public_key, ZN_KEY_BYTES) == 0)
         return 1;
-    zn_recover_finish(cluster);
-    if (cluster->unrestored.text[0])
-        return zn_error_set(j->diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
     if (state->document.machines_n > 1)
         return zn_error_set(j->diag, ZMQNET_ESTATE,
                             "this machine already belongs to a cluster of %zu machines. Remove it "
@@ -437,6 +422,19 @@ static int check_standing(const struct joining *j)
         return zn_error_set(j->diag, ZMQNET_ESTATE,
                             "this machine has created the token itself. Use the token at the "
                             "machine that should join this one");
+    return zn_inventory_check(cluster, ZN_OPERATION_JOIN_ASIDE, j->diag);
+}
+
+static int stop_serving(const struct joining *j, bool sets_aside)
+{
+    if (j->cluster->state.standing != ZN_JOINED) {
+        zn_cluster_move(j->cluster, ZN_LIFE_APPLYING);
+        return 0;
+    }
+    zn_cluster_move(j->cluster, ZN_LIFE_INSPECTING);
+    if (!sets_aside)
+        return suspend_if_empty(j);
+    zn_cluster_move(j->cluster, ZN_LIFE_MOVING);
     return 0;
 }
 
@@ -456,13 +454,10 @@ int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char
     memcpy(j.invitation->secret_key, token->secret_key, ZN_KEY_BYTES);
     zn_key_derive(j.invitation->public_key, token->secret_key);
     int rc = check_standing(&j);
-    if (rc == 0 && cluster->state.standing == ZN_JOINED && !sets_aside)
-        rc = suspend_if_empty(&j);
-    if (rc == 0) {
-        zn_cluster_suspend(cluster, ZN_SUSPEND_CALLS);
+    if (rc == 0)
+        rc = stop_serving(&j, sets_aside);
+    if (rc == 0)
         rc = present_token(&j);
-        zn_cluster_suspend(cluster, ZN_SUSPEND_NOTHING);
-    }
     zn_key_pair_free(&j.invitation);
     return rc > 0 ? 0 : rc;
 }

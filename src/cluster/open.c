@@ -38,20 +38,20 @@ static bool has_used_a_token(const struct zn_machine_state *state)
     return memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0;
 }
 
-/* The option `restore` was meant for the data that a join or a recovery has since set aside. A
- * restored log would compete with the cluster's log. A machine without a role begins no log. After
- * a loss, a forgotten option would silently bring back old data. */
-static bool has_outlived_restore(struct zn_cluster *cluster, const char *log)
+static struct zn_opening_plan plan_opening(struct zn_cluster *cluster, const char *log)
 {
-    struct zn_machine_state *state = &cluster->state;
-    if (state->standing == ZN_UNJOINED || zn_state_self(state)->phase == ZN_MACHINE_JOINING ||
-        zn_log_names_has(&state->lost_logs, log))
-        return true;
-    bool was_replaced = has_used_a_token(state) || state->document.lineage.epochs_n > 1;
-    size_t self = (size_t)zn_document_find(&state->document, state->name);
-    if (was_replaced && zn_document_role(&state->document, self) == ZMQNET_ROLE_NONE)
-        return true;
-    return was_replaced && zn_log_names_has(&cluster->stored_logs, log);
+    const struct zn_machine_state *state = &cluster->state;
+    const struct zn_document *document = &state->document;
+    const struct zn_catalog_row *row = zn_catalog_find(&state->catalog, log);
+    const int self = zn_document_find(document, state->name);
+    return zn_catalog_plan_opening((struct zn_opening_facts){
+        .life = zn_state_life(state),
+        .data = row ? row->data : ZN_DATA_NONE,
+        .has_backup = row && row->has_backup,
+        .was_replaced = has_used_a_token(state) || document->lineage.epochs_n > 1,
+        .has_role = self >= 0 && zn_document_role(document, (size_t)self) != ZMQNET_ROLE_NONE,
+        .is_listed = zn_listed_logs_find(&document->logs, log) >= 0,
+    });
 }
 
 static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_log_past *past,
@@ -75,26 +75,20 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_l
     /* The thread, which may change the state, starts with the node. */
     if (zn_node_runs(cluster->node))
         return 0;
-    if (options->restore && has_outlived_restore(cluster, name)) {
+    const struct zn_opening_plan plan = plan_opening(cluster, name);
+    if (options->restore && plan.restore == ZN_RESTORE_NOTHING) {
         zn_cluster_log(
             cluster, ZMQNET_LEVEL_WARN, "cluster.restore_ignored",
             "the option `restore` is ignored, because this machine has joined a cluster, "
             "has recovered, or has lost data. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
     }
-    bool is_lost = zn_log_names_has(&cluster->state.lost_logs, name);
-    options->replace |= is_lost;
-    /* A lost log may have acknowledged writes after the backup of an unfinished recovery. */
-    if (is_lost || !cluster->state.restores || !zn_name_is_valid(name))
-        return 0;
-    const struct zn_path backup = zn_recovery_path(cluster->dir, name);
-    if (zn_fs_access(backup.text) != 0)
-        return errno == ENOENT ? 0
-                               : zn_error_set_for_path(diag, ZMQNET_ESYSTEM, backup.text, ": %s",
-                                                       strerror(errno));
-    options->restore = cluster->recovery_dir.text;
-    options->replace = false;
-    options->restore_as_copy |= cluster->state.restores_as_copy;
+    options->replace |= plan.start == ZN_START_NEVER;
+    if (plan.restore == ZN_RESTORE_RECOVERY) {
+        options->restore = cluster->recovery_dir.text;
+        options->replace = false;
+        options->restore_as_copy |= cluster->state.restores_as_copy;
+    }
     return 0;
 }
 
@@ -102,11 +96,14 @@ static int prepare_start(void *arg)
 {
     struct zn_cluster *cluster = arg;
     struct zmqnet_diag diag = {0};
-    zn_damage_note_logs(cluster);
+    int rc = zn_inventory_add_open_logs(cluster, &diag);
+    if (rc == 0) {
+        zn_damage_note_logs(cluster);
+        cluster->shown.catalog = cluster->state.catalog;
+    }
     /* The operations need a local socket, and only a log has one. */
-    if (cluster->system_log || zn_logs_of(cluster->node))
-        return 0;
-    int rc = zn_system_log_open(cluster, &diag);
+    if (rc == 0 && !cluster->system_log && !zn_logs_of(cluster->node))
+        rc = zn_system_log_open(cluster, &diag);
     if (rc != 0)
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.disk_error", "%s", diag.text);
     return rc;
@@ -119,7 +116,7 @@ static void begin(void *arg)
     zn_fd_set_clofork(cluster->dir_fd, true);
     zn_cluster_apply_suspension(cluster);
     /* Otherwise only a request gives the thread something to do. */
-    if (!cluster->system_log && !cluster->first_join.token && !cluster->state.restores &&
+    if (!cluster->system_log && !cluster->first_join.token && cluster->life != ZN_LIFE_RESTORING &&
         cluster->is_stored)
         return;
     zn_cluster_start_thread(cluster);
@@ -268,6 +265,7 @@ static int finish_moves(const struct opening *o)
     if (state->aside_id == 0 && !state->resets_system_log)
         return 0;
     int error = 0;
+    assert((state->aside_id != 0) == (cluster->life == ZN_LIFE_SWITCH_DUE));
     if (state->aside_id != 0)
         error = zn_machine_set_aside(cluster->dir_fd, ZN_MACHINE_LOGS, state->aside_id);
     if (error == 0)
@@ -281,6 +279,7 @@ static int finish_moves(const struct opening *o)
                         "directory=" ZN_ASIDE_FORMAT, (unsigned)state->aside_id);
     state->aside_id = 0;
     state->resets_system_log = false;
+    zn_cluster_settle(cluster);
     return zn_cluster_commit(cluster, o->diag);
 }
 
@@ -312,7 +311,7 @@ static int begin_state(struct opening *o)
     bool joins = cluster->first_join.token != NULL;
     enum zn_logs_found found;
     o->has_file = false;
-    state->known_logs.n = state->lost_logs.n = 0;
+    state->catalog.n = 0;
     if (zn_fs_access(zn_path_in(cluster->dir, ZN_MANIFEST_NAME).text) == 0)
         return zn_error_set_for_path(o->diag, ZMQNET_ECONFIG, cluster->dir,
                                      " is the data directory of a replica of a peers file. Nothing "
@@ -424,8 +423,12 @@ static int find_state(struct opening *o)
     cluster->is_stored = o->has_file && zn_fs_fsync(cluster->dir_fd) == 0;
     cluster->is_stored &= !zn_state_needs_repair(cluster->dir);
     o->had_unjoined_file = rc == 0 && state->standing == ZN_UNJOINED;
-    if (state->standing == ZN_UNJOINED)
-        return begin_state(o);
+    const bool is_new = state->standing == ZN_UNJOINED;
+    if (is_new && begin_state(o) != 0)
+        return o->diag->code;
+    cluster->shown.life = cluster->life = zn_state_life(state);
+    if (is_new)
+        return 0;
     /* The others may have removed this machine, or recovered without it, while it was down. */
     if (state->standing == ZN_JOINED && state->document.machines_n > 1)
         (void)zn_sync(cluster, ZN_SYNC_ALL);
@@ -513,7 +516,7 @@ static int attach(struct opening *o)
     if (rc == 0)
         rc = zn_damage_set_aside(cluster, o->diag);
     if (rc == 0)
-        rc = zn_machine_list_logs(cluster->log_dir.text, &cluster->stored_logs, o->diag);
+        rc = zn_inventory_take(cluster, o->diag);
     /* A full disk must not keep a machine from starting just because its port has changed. */
     if (rc == 0 && zn_cluster_install(cluster, o->diag) != 0 && !o->has_file)
         rc = o->diag->code;
@@ -526,8 +529,12 @@ static int attach(struct opening *o)
             return ZMQNET_ENOMEM;
         *cluster->shown.document = state->document;
     }
-    cluster->shown.suspension = zn_cluster_needed_suspension(cluster);
-    if (cluster->shared.state == ZMQNET_CLUSTER_FENCED)
+    if (cluster->first_join.token)
+        zn_cluster_move(cluster,
+                        state->standing == ZN_JOINED ? ZN_LIFE_INSPECTING : ZN_LIFE_APPLYING);
+    else
+        zn_cluster_settle(cluster); /* the first sync may have brought another document */
+    if (cluster->life == ZN_LIFE_FENCED)
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.fenced",
                        "this machine no longer belongs to its cluster. %s",
                        cluster->shared.problem);

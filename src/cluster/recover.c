@@ -28,8 +28,9 @@ struct recovering {
     uint64_t until_us;
     struct zmqnet_diag *diag;
 
+    /* The rows of the catalog that the recovery replaces. No other row has data. */
     size_t logs_n;
-    zmqnet_raft *logs[ZN_RAFT_LOGS_MAX];
+    const struct zn_catalog_row *logs[ZN_RAFT_LOGS_MAX];
     struct zn_identity identities[ZN_RAFT_LOGS_MAX];
     bool has_source[ZN_RAFT_LOGS_MAX];
     uint64_t needed_bytes; /* the free space that the restored logs will need */
@@ -49,11 +50,11 @@ __attribute__((format(printf, 2, 3))) static void say(struct recovering *r, cons
     va_end(args);
 }
 
-static const char *name_of(const zmqnet_raft *raft) { return raft->actor->options->name; }
+static const char *name_of(const struct zn_catalog_row *log) { return log->name; }
 
-static const char *title_of(const zmqnet_raft *raft)
+static const char *title_of(const struct zn_catalog_row *log)
 {
-    return name_of(raft)[0] ? name_of(raft) : "the log";
+    return log->name[0] ? log->name : "the log";
 }
 
 static bool is_cancelled(void *arg)
@@ -72,14 +73,20 @@ static int fail_to_write(const struct recovering *r, int error)
 
 /* ---- whether to recover ---- */
 
-static void list_logs(struct zn_cluster *cluster, void *arg)
+static void describe_logs(struct zn_cluster *cluster, void *arg)
 {
     struct recovering *r = arg;
-    const struct zn_logs *logs = zn_logs_of(cluster->node);
-    r->logs_n = logs ? zn_logs_list(logs, r->logs) : 0;
-    for (size_t i = 0; i < r->logs_n; i++)
-        r->identities[i] = zn_log_identity(r->logs[i]);
-    r->needed_bytes = r->logs_n > 0 ? zn_log_needed_bytes(r->logs[0]) : 0;
+    ZN_EACH_LOG (row, &cluster->state.catalog) {
+        if (!row->open)
+            continue;
+        if (row->open->actor->is_detached) {
+            zn_error_set(r->diag, ZMQNET_ECLOSED, "the program is closing its logs");
+            return;
+        }
+        r->identities[r->logs_n] = zn_log_identity(row->open);
+        r->logs[r->logs_n++] = row;
+        r->needed_bytes = zn_log_needed_bytes(row->open); /* the logs share their directory */
+    }
 }
 
 /* Also fetches the newest document that a machine still has. */
@@ -127,7 +134,7 @@ static int refuse_file(const struct recovering *r, const char *path, const struc
 /* Verifies a backup in the recovery directory. `origin` is its name in messages. */
 static int check_source(struct recovering *r, size_t log, const char *origin, uint64_t *index)
 {
-    const struct zn_actor *actor = r->logs[log]->actor;
+    const struct zn_actor *actor = r->logs[log]->open->actor;
     const struct zn_path path = zn_recovery_path(r->cluster->dir, name_of(r->logs[log]));
     const struct zn_program own = zn_actor_program(actor);
     struct zn_snapshot_reader reader;
@@ -317,31 +324,6 @@ static int use_survivors(struct recovering *r, size_t log)
     return 0;
 }
 
-/* The recovery sets the data of every log aside, but can restore only the logs that are open. */
-static int check_all_are_open(const struct recovering *r)
-{
-    const struct zn_cluster_view *view = &r->cluster->view;
-    struct zn_log_names closed;
-    int rc = zn_machine_list_logs(r->cluster->log_dir.text, &closed, r->diag);
-    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++) {
-        if (zn_name_is_system_log(log->name) || (log->term == 0 && !log->dormant))
-            continue;
-        zn_log_names_erase(&closed, log->name);
-        if (closed.n < ZN_RAFT_LOGS_MAX)
-            stpcpy(closed.at[closed.n++], log->name);
-    }
-    for (size_t i = 0; i < r->logs_n; i++)
-        zn_log_names_erase(&closed, name_of(r->logs[i]));
-    if (rc != 0 || closed.n == 0)
-        return rc;
-    return zn_error_set(r->diag, ZMQNET_ECONFIG,
-                        "the cluster has data of %s, which this program has not opened, and which "
-                        "the recovery would therefore lose. Nothing was changed. Recover from a "
-                        "program that opens all services. If that service is no longer needed, "
-                        "remove its log",
-                        zn_name_phrase("log", closed.at[0]).text);
-}
-
 /* Returns whether the log has no data anywhere, like a service that the latest release has added.
  * A log begins only with the consent of every member, so one member can tell that. */
 static bool is_new(const struct recovering *r, size_t log)
@@ -371,7 +353,7 @@ static int use_all_survivors(struct recovering *r)
                                 "no running machine has the data of %s. Nothing was changed. Pass "
                                 "a backup",
                                 title_of(r->logs[i]));
-        if (zn_log_names_has(&r->cluster->state.lost_logs, name_of(r->logs[i])))
+        if (r->logs[i]->data == ZN_DATA_LOST)
             say(r,
                 "The data of %s is lost, so it starts empty. If you have a backup of it, "
                 "recover again with that backup.",
@@ -394,7 +376,7 @@ static int collect_sources(struct recovering *r)
     /* A bad backup must not disturb a cluster that works. */
     if (r->backup && use_given_backups(r) != 0)
         return r->diag->code;
-    zn_cluster_suspend(cluster, ZN_SUSPEND_VOTING);
+    zn_cluster_move(cluster, ZN_LIFE_RECOVERING);
     if (use_all_survivors(r) != 0)
         return r->diag->code;
     if (zn_fs_free_bytes(cluster->dir_fd, &free_bytes) == 0 && free_bytes < r->needed_bytes)
@@ -446,18 +428,39 @@ static void drop_other_machines(struct recovering *r)
                          : "");
 }
 
+/* The open logs start again. Any other log that has existed keeps waiting for its data. */
+static void restart_logs(struct recovering *r)
+{
+    struct zn_machine_state *state = &r->cluster->state;
+    struct zn_listed_logs *listed = &state->document.logs;
+    ZN_EACH_LOG (row, &state->catalog) {
+        row->is_known = false;
+        if (!row->open)
+            continue;
+        row->data = ZN_DATA_NONE;
+        zn_listed_logs_erase(listed, row->name);
+    }
+    for (struct zn_listed_log *log = listed->at; log < listed->at + listed->n; log++) {
+        if (!log->is_orphan)
+            say(r, "No running machine has the data of %s, so all of its writes are lost.",
+                zn_name_phrase("log", log->name).text);
+        r->report.may_have_lost_writes |= !log->is_orphan;
+        log->is_orphan = true;
+    }
+}
+
 static int begin_epoch(struct recovering *r)
 {
     struct zn_cluster *cluster = r->cluster;
     struct zn_machine_state *state = &cluster->state;
+    assert(cluster->life == ZN_LIFE_RECOVERING);
+    restart_logs(r);
     drop_other_machines(r);
     zn_edit_recover(&state->document, (size_t)zn_document_find(&state->document, state->name),
                     zn_rand_incarnation());
     memset(&cluster->view, 0, sizeof cluster->view);
     state->aside_id = zn_rand_incarnation();
-    state->known_logs.n = 0;
-    for (size_t i = 0; i < r->logs_n; i++)
-        zn_log_names_erase(&state->lost_logs, name_of(r->logs[i]));
+    state->awaits_set_up = false;
     state->restores = true;
     state->restores_as_copy = r->makes_copy;
     say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
@@ -475,21 +478,20 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
 {
     struct recovering r = {
         .cluster = cluster, .backup = backup, .until_us = until_us, .diag = &answer->diag};
-    zn_recover_finish(cluster);
-    int rc = 0;
-    if (cluster->unrestored.text[0])
-        rc = zn_error_set(r.diag, ZMQNET_ESTATE, ZN_UNRESTORED_FORMAT, cluster->unrestored.text);
-    else if (cluster->state.restores || !zn_cluster_in_loop(cluster, list_logs, &r))
+    int rc = zn_inventory_check(cluster, ZN_OPERATION_EDIT, r.diag);
+    if (rc == 0 && cluster->life == ZN_LIFE_RESTORING)
         rc = zn_error_set(r.diag, ZMQNET_ESTATE, "the last recovery has not finished yet");
     if (rc == 0)
         rc = check_need(&r);
     if (rc == 0)
-        rc = check_all_are_open(&r);
+        rc = zn_inventory_check(cluster, ZN_OPERATION_RECOVER, r.diag);
+    if (rc == 0 && !zn_cluster_in_loop(cluster, describe_logs, &r))
+        zn_error_set(r.diag, ZMQNET_ECLOSED, "the machine is stopping");
+    rc = r.diag->code;
     if (rc == 0 && (rc = collect_sources(&r)) != 0)
         (void)zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR);
     if (rc == 0)
         rc = begin_epoch(&r);
-    zn_cluster_suspend(cluster, ZN_SUSPEND_NOTHING);
     answer->verdict = rc == 0 ? ZN_VERDICT_DONE : ZN_VERDICT_REFUSED;
     zn_json_put(&answer->json, "may_have_lost_writes", json_boolean(r.report.may_have_lost_writes));
     zn_json_put(&answer->json, "dropped_n", json_integer(r.report.dropped_n));
@@ -498,50 +500,37 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
 
 /* ---- afterwards ---- */
 
-struct progress {
-    bool are_restored; /* all open logs */
-    struct zn_log_names open;
-};
-
-static void check_restored(struct zn_cluster *cluster, void *arg)
+/* A lost log needs another recovery, which cannot start before this one has ended. */
+static void check_restored(struct zn_cluster *cluster, void *are_restored)
 {
-    struct progress *progress = arg;
     const zmqnet_status *status = zn_node_own_status(cluster->node);
-    progress->are_restored = true;
-    for (size_t i = 0; i < status->logs_n; i++) {
-        /* A lost log needs another recovery, which cannot start before this one has ended. */
-        progress->are_restored &=
-            (status->logs[i].term != 0 && status->logs[i].commit_index != 0) ||
-            zn_log_names_has(&cluster->state.lost_logs, status->logs[i].name);
-        stpcpy(progress->open.at[progress->open.n++], status->logs[i].name);
-    }
+    for (const struct zmqnet_raft_status *log = status->logs; log < status->logs + status->logs_n;
+         log++)
+        if ((log->term == 0 || log->commit_index == 0) &&
+            zn_catalog_find(&cluster->state.catalog, log->name)->data != ZN_DATA_LOST)
+            *(bool *)are_restored = false;
 }
 
 /* The program that restarts after a crash may open fewer logs than the program that has recovered.
  * The backup of such a log may be the only copy of its data. */
 void zn_recover_finish(struct zn_cluster *cluster)
 {
+    const struct zn_catalog *catalog = &cluster->state.catalog;
     struct zmqnet_diag unread;
-    struct progress progress = {0};
-    struct zn_log_names closed;
-    /* Until the data has been set aside, the open logs are still the previous ones. */
-    if (!cluster->state.restores || cluster->state.aside_id != 0)
-        return;
-    if (!zn_cluster_in_loop(cluster, check_restored, &progress) ||
-        zn_machine_list_backups(cluster->recovery_dir.text, &closed, &unread) != 0)
-        return;
-    for (size_t i = 0; i < progress.open.n; i++)
-        zn_log_names_erase(&closed, progress.open.at[i]);
-    cluster->unrestored.text[0] = '\0';
-    if (closed.n > 0)
-        cluster->unrestored = zn_name_phrase("log", closed.at[0]);
-    if (!progress.are_restored)
+    bool are_restored = true;
+    assert(cluster->life == ZN_LIFE_RESTORING);
+    if (zn_inventory_take(cluster, &unread) != 0 ||
+        !zn_cluster_in_loop(cluster, check_restored, &are_restored) || !are_restored)
         return;
     /* A log that has started ignores a missing backup, so the order does not matter to a crash. */
-    for (size_t i = 0; closed.n > 0 && i < progress.open.n; i++)
-        (void)zn_fs_unlink(AT_FDCWD, zn_recovery_path(cluster->dir, progress.open.at[i]).text);
-    if (closed.n > 0 || zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
+    ZN_EACH_LOG (row, catalog)
+        if (row->open && row->has_backup)
+            (void)zn_fs_unlink(AT_FDCWD, zn_recovery_path(cluster->dir, row->name).text);
+    if (zn_catalog_check(catalog, ZN_OPERATION_EDIT, &unread) != 0 ||
+        zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
         return;
+    ZN_EACH_LOG (row, &cluster->state.catalog)
+        row->has_backup = false;
     cluster->state.restores = false;
     (void)zn_cluster_commit(cluster, &unread);
 }

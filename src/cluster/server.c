@@ -101,12 +101,11 @@ static const char STILL_CHANGING[] = "the machine is still joining or recovering
 static const char *find_unreadiness(struct zn_cluster *cluster)
 {
     const struct zn_document *document = cluster->shown.document;
-    zn_mutex_lock(&cluster->shared.lock);
-    enum zmqnet_cluster_state state = cluster->shared.state;
-    zn_mutex_unlock(&cluster->shared.lock);
-    if (cluster->shown.suspension != ZN_SUSPEND_NOTHING || state != ZMQNET_CLUSTER_MEMBER)
-        return state == ZMQNET_CLUSTER_FENCED ? "the machine no longer belongs to its cluster"
-                                              : STILL_CHANGING;
+    const enum zn_life life = cluster->shown.life;
+    if (life == ZN_LIFE_FENCED)
+        return "the machine no longer belongs to its cluster";
+    if (life != ZN_LIFE_MEMBER && life != ZN_LIFE_RESTORING && life != ZN_LIFE_NOT_SET_UP)
+        return STILL_CHANGING;
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     enum zmqnet_role role =
         zn_document_role(document, (size_t)zn_document_find(document, status->name));

@@ -19,6 +19,22 @@ void zn_state_clear(struct zn_machine_state *state)
     zn_key_pair_free(&state->join_keys);
 }
 
+enum zn_life zn_state_life(const struct zn_machine_state *state)
+{
+    const struct zn_document *document = &state->document;
+    if (state->standing == ZN_UNJOINED)
+        return ZN_LIFE_APPLYING;
+    if (state->aside_id != 0)
+        return ZN_LIFE_SWITCH_DUE;
+    if (state->standing != ZN_JOINED)
+        return ZN_LIFE_FENCED;
+    if (state->restores)
+        return ZN_LIFE_RESTORING;
+    if (document->machines[zn_document_find(document, state->name)].phase == ZN_MACHINE_JOINING)
+        return ZN_LIFE_CATCHING_UP;
+    return state->awaits_set_up ? ZN_LIFE_NOT_SET_UP : ZN_LIFE_MEMBER;
+}
+
 bool zn_state_is_new_cluster(const struct zn_machine_state *state)
 {
     const struct zn_document *document = &state->document;
@@ -87,12 +103,17 @@ static json_t *dropped_to_json(const struct zn_machine_state *state)
     return list;
 }
 
-static json_t *names_to_json(const struct zn_log_names *names)
+static void put_catalog(json_t **object, const struct zn_catalog *catalog)
 {
-    json_t *list = json_array();
-    for (size_t i = 0; i < names->n; i++)
-        zn_json_append(&list, json_string(names->at[i]));
-    return list;
+    json_t *known = json_array(), *lost = json_array();
+    ZN_EACH_LOG (row, catalog) {
+        if (row->is_known)
+            zn_json_append(&known, json_string(row->name));
+        if (row->data == ZN_DATA_LOST)
+            zn_json_append(&lost, json_string(row->name));
+    }
+    zn_json_put(object, "known_logs", known);
+    zn_json_put(object, "lost_logs", lost);
 }
 
 static json_t *state_to_json(const struct zn_machine_state *state)
@@ -114,8 +135,9 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     zn_json_put(&object, "aside_id", zn_json_id(state->aside_id));
     zn_json_put(&object, "resets_system_log", json_boolean(state->resets_system_log));
     zn_json_put(&object, "wal_id", zn_json_id(state->wal_id));
-    zn_json_put(&object, "known_logs", names_to_json(&state->known_logs));
-    zn_json_put(&object, "lost_logs", names_to_json(&state->lost_logs));
+    put_catalog(&object, &state->catalog);
+    if (state->awaits_set_up)
+        zn_json_put(&object, "awaits_set_up", json_true());
     zn_json_put(&object, "restores", json_boolean(state->restores));
     if (state->restores && state->restores_as_copy)
         zn_json_put(&object, "restores_as_copy", json_true());
@@ -183,13 +205,17 @@ static bool read_lists(const json_t *object, struct zn_machine_state *state)
     return true;
 }
 
-static bool read_names(const json_t *list, struct zn_log_names *names)
+static bool read_logs(const json_t *list, bool are_lost, struct zn_catalog *catalog)
 {
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *name = json_string_value(json_array_get(list, i));
-        if (!name || !zn_name_is_valid(name))
+        auto row = name && zn_name_is_valid(name) ? zn_catalog_add(catalog, name) : nullptr;
+        if (!row)
             return false;
-        zn_log_names_add(names, name);
+        if (are_lost)
+            row->data = ZN_DATA_LOST;
+        else
+            row->is_known = true;
     }
     return true;
 }
@@ -215,6 +241,7 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
     struct zn_host_port address;
     zn_key_derive(state->keys->public_key, state->keys->secret_key);
     state->resets_system_log = zn_json_is_set(object, "resets_system_log");
+    state->awaits_set_up = zn_json_is_set(object, "awaits_set_up");
     state->restores = zn_json_is_set(object, "restores");
     state->restores_as_copy = zn_json_is_set(object, "restores_as_copy");
     bool is_valid =
@@ -226,10 +253,10 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
         zn_json_read_key(json_object_get(object, "join_invitation"), state->join_invitation) &&
         zn_json_read_key(json_object_get(object, "used_invitation"), state->used_invitation) &&
         zn_json_read_id(json_object_get(object, "aside_id"), &state->aside_id) &&
-        read_names(json_object_get(object, "known_logs"), &state->known_logs) &&
-        read_names(json_object_get(object, "lost_logs"), &state->lost_logs) &&
-        (state->known_logs.n == 0 ||
+        read_logs(json_object_get(object, "known_logs"), false, &state->catalog) &&
+        (state->catalog.n == 0 ||
          zn_json_read_id(json_object_get(object, "wal_id"), &state->wal_id)) &&
+        read_logs(json_object_get(object, "lost_logs"), true, &state->catalog) &&
         read_lists(object, state) && read_membership(object, state);
     int rc = is_valid ? 0 : ZMQNET_ECONFIG;
     if (rc == 0)

@@ -7,8 +7,8 @@
 #ifndef ZN_CLUSTER_STATE_H
 #define ZN_CLUSTER_STATE_H
 
+#include "cluster/core/catalog.h"
 #include "cluster/core/document.h"
-#include "cluster/log_names.h"
 #include "mesh/curve/pair.h"
 
 #define ZN_MACHINE_FILE_COPY "cluster.copy.json"
@@ -22,6 +22,7 @@ enum zn_standing_in_cluster {
 
 struct zn_machine_state {
     enum zn_standing_in_cluster standing;
+    bool awaits_set_up; /* nobody has created its logs, and it has neither joined nor recovered */
     char name[ZN_NAME_MAX + 1];
     /* The program's option `name` when a join gave the machine another name. That option then does
      * not count as a wish to rename the machine. */
@@ -44,11 +45,10 @@ struct zn_machine_state {
     bool restores;         /* the logs start from the backups in ZN_RECOVERY_DIR */
     bool restores_as_copy; /* with `restores`: a copy is being refreshed from its original */
 
-    /* Without these members, a machine that has lost the directory of its logs would begin empty
-     * logs, and would look healthy. damage.c maintains them. */
-    uint64_t wal_id;                /* identifies the directory that had `known_logs` */
-    struct zn_log_names known_logs; /* the logs that the directory had at the last start */
-    struct zn_log_names lost_logs;  /* they may join a log of other machines, but never begin */
+    /* Only the known and the lost logs are stored. Without them, a machine that has lost the
+     * directory of its logs would begin empty logs, and would look healthy. */
+    struct zn_catalog catalog;
+    uint64_t wal_id; /* identifies the directory that has had the known logs */
 
     /* The machines that the last recovery has dropped. */
     size_t dropped_n;
@@ -71,6 +71,9 @@ static inline struct zn_machine *zn_state_self(struct zn_machine_state *state)
     assert(index >= 0);
     return &state->document.machines[index];
 }
+
+/* Returns the life in which the machine is between its operations, and after a restart. */
+[[nodiscard]] enum zn_life zn_state_life(const struct zn_machine_state *state);
 
 /* Returns whether the machine is a cluster of one that has never had anything to do with another
  * machine or a client. */

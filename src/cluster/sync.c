@@ -83,10 +83,7 @@ json_t *zn_sync_reports(struct zn_cluster *cluster)
     zmqnet_raft *handles[ZN_RAFT_LOGS_MAX];
     size_t n = logs ? zn_logs_list(logs, handles) : 0;
     json_t *reports = json_array();
-    struct zn_log_names dormant = cluster->stored_logs;
     assert(n == status->logs_n);
-    for (size_t i = 0; i < n; i++)
-        zn_log_names_erase(&dormant, status->logs[i].name);
     for (size_t i = 0; i < n; i++)
         zn_json_append(&reports, write_report(status->name, &status->logs[i], handles[i],
                                               handles[i]->actor->options->version));
@@ -95,8 +92,12 @@ json_t *zn_sync_reports(struct zn_cluster *cluster)
         zn_log_describe(cluster->system_log, &log, status->peers, status->peers_n);
         zn_json_append(&reports, write_report(status->name, &log, cluster->system_log, 1));
     }
-    for (size_t i = 0; i < dormant.n; i++)
-        zn_json_append(&reports, zn_view_write_dormant(dormant.at[i]));
+    ZN_EACH_LOG (row, &cluster->shown.catalog) {
+        const bool was_closed = row->open && row->open->actor->is_detached;
+        if (was_closed || (!row->open && row->data != ZN_DATA_NONE))
+            zn_json_append(&reports,
+                           zn_view_write_dormant(row->name, was_closed, row->data == ZN_DATA_LOST));
+    }
     return reports;
 }
 
@@ -237,7 +238,7 @@ static void fence(struct zn_cluster *cluster, enum zn_news news, const char *by)
     struct zmqnet_diag unread;
     cluster->state.standing = news == ZN_NEWS_REMOVED ? ZN_REMOVED : ZN_SUPERSEDED;
     zn_key_pair_free(&cluster->state.next_keys);
-    zn_cluster_suspend(cluster, cluster->suspension);
+    zn_cluster_settle(cluster);
     (void)zn_cluster_commit(cluster, &unread);
     zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.fenced",
                    "%s reports that %s. This machine keeps its data, and serves nothing until it "

@@ -158,7 +158,7 @@ static void serve_at_outsider(const struct zn_cluster *cluster, const json_t *re
                               struct zn_answer *answer)
 {
     const char *name = json_string_value(json_object_get(request, "name"));
-    if (cluster->state.standing == ZN_UNJOINED)
+    if (cluster->life == ZN_LIFE_APPLYING)
         refuse(answer, ZMQNET_ESTATE, "this machine has not joined a cluster yet");
     else if (!is_op(request, "remove") || !name || strcmp(name, cluster->state.name) != 0)
         refuse(answer, ZMQNET_ESTATE,
@@ -170,13 +170,13 @@ static void serve(struct zn_cluster *cluster, const struct zn_cluster_request *r
                   struct zn_answer *answer)
 {
     const json_t *json = request->json;
-    if (cluster->state.aside_id != 0) {
+    if (cluster->life == ZN_LIFE_SWITCH_DUE) {
         refuse(answer, ZMQNET_EUNKNOWN,
                "the machine has joined or recovered, and its program has not opened it again yet");
         answer->verdict = ZN_VERDICT_WAITS;
     } else if (is_op(json, "join")) {
         serve_join(cluster, json, answer);
-    } else if (cluster->state.standing != ZN_JOINED) {
+    } else if (cluster->life == ZN_LIFE_APPLYING || cluster->life == ZN_LIFE_FENCED) {
         serve_at_outsider(cluster, json, answer);
     } else if (is_op(json, "recover")) {
         zn_recover(cluster, json_string_value(json_object_get(json, "backup")), deadline_of(json),
@@ -218,6 +218,7 @@ static void serve_requests(struct zn_cluster *cluster)
         zn_mutex_unlock(&shared->lock);
         struct zn_answer answer = {.json = json_object()};
         serve(cluster, &request, &answer);
+        zn_cluster_settle(cluster);
         char *text = zn_answer_to_text(&answer);
         struct reply reply = {&request, text ? text : ZN_ANSWER_NO_MEMORY};
         (void)zn_cluster_in_loop(cluster, send_reply, &reply);
@@ -236,10 +237,10 @@ static void join_first(struct zn_cluster *cluster)
     struct zmqnet_diag diag;
     int rc = zn_join(cluster, first->token, first->name, first->sets_aside,
                      zn_clock_us() + ZMQNET_CLUSTER_TIMEOUT_MS * ZN_MS, &diag);
-    if (rc != 0 && !zn_cluster_is_closing(cluster)) {
-        zn_cluster_suspend(cluster, ZN_SUSPEND_CALLS);
+    if (rc != 0)
+        zn_cluster_move(cluster, ZN_LIFE_ENDED);
+    if (rc != 0 && !zn_cluster_is_closing(cluster))
         zn_cluster_end(cluster, &diag);
-    }
     zn_secret_wipe(first->token, sizeof *first->token);
     free(first->token);
     first->token = NULL;
@@ -256,12 +257,12 @@ static void end_if_needed(struct zn_cluster *cluster)
         cluster->state.resets_system_log = true;
         (void)zn_cluster_commit(cluster, &unread);
     }
-    if (why.code == 0 && cluster->state.aside_id != 0 && cluster->is_stored)
+    if (why.code == 0 && cluster->life == ZN_LIFE_SWITCH_DUE && cluster->is_stored)
         zn_error_set(&why, ZMQNET_EREOPEN,
                      "the machine has joined a cluster or recovered. Close it, and open it again");
     if (why.code == 0)
         return;
-    zn_cluster_suspend(cluster, ZN_SUSPEND_VOTING);
+    zn_cluster_move(cluster, ZN_LIFE_ENDED);
     zn_cluster_end(cluster, &why);
 }
 
@@ -337,18 +338,9 @@ static uint64_t tend_cluster(struct zn_cluster *cluster, struct schedule *schedu
     return state->dropped_n > 0 ? earlier(next_us, schedule->probe_us) : next_us;
 }
 
-static bool has_ended(struct zn_cluster *cluster)
-{
-    zn_mutex_lock(&cluster->shared.lock);
-    bool has_end = cluster->shared.end.code != 0;
-    zn_mutex_unlock(&cluster->shared.lock);
-    return has_end;
-}
-
 static bool is_active(struct zn_cluster *cluster)
 {
-    return cluster->state.standing == ZN_JOINED && cluster->state.aside_id == 0 &&
-           !has_ended(cluster) && !zn_cluster_is_closing(cluster);
+    return zn_life_traits(cluster->life)->takes_calls && !zn_cluster_is_closing(cluster);
 }
 
 static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule, bool wants_sync)
@@ -357,18 +349,23 @@ static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule,
     uint64_t next_us = UINT64_MAX;
     if (!cluster->is_installed)
         (void)zn_cluster_install(cluster, &unread);
-    if (is_active(cluster)) {
+    zn_cluster_settle(cluster);
+    if (cluster->life == ZN_LIFE_RESTORING)
         zn_recover_finish(cluster);
+    if (is_active(cluster))
         zn_system_log_follow(cluster);
-    }
-    if (!has_ended(cluster))
+    zn_cluster_settle(cluster);
+    if (cluster->life != ZN_LIFE_ENDED)
         serve_requests(cluster);
     end_if_needed(cluster);
     if (is_active(cluster) && cluster->is_reachable)
         next_us = tend_cluster(cluster, schedule, wants_sync);
-    if (is_active(cluster) && cluster->state.restores)
-        next_us = earlier(
-            next_us, zn_clock_us() + (cluster->unrestored.text[0] ? SYNC_AGAIN_US : ZN_REPEAT_US));
+    zn_cluster_settle(cluster);
+    if (cluster->life == ZN_LIFE_RESTORING) {
+        const bool is_blocked =
+            zn_catalog_check(&cluster->state.catalog, ZN_OPERATION_EDIT, &unread) != 0;
+        next_us = earlier(next_us, zn_clock_us() + (is_blocked ? SYNC_AGAIN_US : ZN_REPEAT_US));
+    }
     if (!cluster->is_installed)
         next_us = earlier(next_us, zn_clock_us() + SYNC_AGAIN_US);
     zn_cluster_publish(cluster);

@@ -8,7 +8,6 @@
 
 #include "base/errors.h"
 #include "base/names.h"
-#include "base/shard_name.h"
 #include "cluster/directory.h"
 #include "disk/files/io.h"
 #include "disk/files/names.h"
@@ -51,46 +50,13 @@ static bool has_name(const struct zn_service_names *names, const char *name)
     return false;
 }
 
-/* Returns the first name of `names` that `others` lacks, or NULL. */
-static const char *find_missing(const struct zn_service_names *names,
-                                const struct zn_service_names *others)
-{
-    for (size_t i = 0; i < names->n; i++)
-        if (!has_name(others, names->at[i]))
-            return names->at[i];
-    return NULL;
-}
-
-static void add_stored_log(const char *entry, void *arg)
-{
-    struct zn_service_names *stored = arg;
-    struct zmqnet_diag unread;
-    struct zn_shard_name shard;
-    if (strcmp(entry, "raft") != 0 && strncmp(entry, "raft-", 5) != 0)
-        return;
-    const char *name = entry[4] ? entry + 5 : "";
-    if (zn_shard_name_parse(name, &shard))
-        name = shard.log;
-    if (!has_name(stored, name))
-        (void)zn_service_names_add(stored, name, &unread);
-}
-
-static int compare_names(const void *a, const void *b) { return strcmp(a, b); }
-
 /* Lists the logs of a data directory. A directory that cannot be read has none, because it may
  * belong to another user. If it is the service's own directory, opening the log reports that. */
-static void list_logs(const char *dir, const char *subdirectory, struct zn_service_names *stored)
+static void list_logs(const char *dir, const char *subdirectory, struct zn_catalog *stored)
 {
-    char path[PATH_MAX];
     struct zmqnet_diag unread;
     stored->n = 0;
-    if (zn_service_path(path, dir, subdirectory, &unread) != 0)
-        return;
-    int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
-    if (fd >= 0)
-        (void)zn_fs_list(fd, add_stored_log, stored);
-    zn_fs_close(&fd);
-    qsort(stored->at, stored->n, sizeof *stored->at, compare_names);
+    (void)zn_machine_list_logs(zn_path_in(dir, subdirectory).text, stored, &unread);
 }
 
 /* ---- the default directory ---- */
@@ -102,11 +68,11 @@ static void name_directory(char name[DIRECTORY_NAME_MAX], const char *service)
     stpcpy(name, ".data");
 }
 
-static bool is_named_after(const char *entry, const struct zn_service_names *services)
+static bool is_named_after(const char *entry, const struct zn_catalog *stored)
 {
     char name[DIRECTORY_NAME_MAX];
-    for (size_t i = 0; i < services->n; i++) {
-        name_directory(name, services->at[i]);
+    ZN_EACH_LOG (row, stored) {
+        name_directory(name, row->name);
         if (strcmp(name, entry) == 0)
             return true;
     }
@@ -128,13 +94,13 @@ static void note_found(struct search *search, const char *entry)
 static void consider_entry(const char *entry, void *arg)
 {
     struct search *search = arg;
-    struct zn_service_names stored;
+    struct zn_catalog stored;
     const char *extension = strrchr(entry, '.');
     if (!extension || strcmp(extension, ".data") != 0)
         return;
     list_logs(entry, "log", &stored);
-    for (size_t i = 0; i < stored.n; i++)
-        if (has_name(search->services, stored.at[i]) && is_named_after(entry, &stored))
+    ZN_EACH_LOG (row, &stored)
+        if (has_name(search->services, row->name) && is_named_after(entry, &stored))
             note_found(search, entry);
 }
 
@@ -167,21 +133,10 @@ int zn_service_find_directory(char dir[PATH_MAX], const struct zn_service_names 
                         dir, other);
 }
 
-/* A log whose subdirectory was lost is still in the manifest. It is damaged, and not new. */
-static void add_logs_of_manifest(const char *dir, struct zn_service_names *stored)
-{
-    struct zn_log_names listed;
-    struct zmqnet_diag unread;
-    zn_machine_list_manifest(zn_path_in(dir, ZN_MACHINE_LOGS).text, &listed);
-    for (size_t i = 0; i < listed.n; i++)
-        if (!has_name(stored, listed.at[i]))
-            (void)zn_service_names_add(stored, listed.at[i], &unread);
-}
-
 int zn_service_check_directory(const char *dir, const struct zn_service_names *services,
                                struct zmqnet_diag *diag)
 {
-    struct zn_service_names stored;
+    struct zn_catalog stored;
     list_logs(dir, ".", &stored);
     if (stored.n > 0)
         return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
@@ -189,16 +144,18 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
                                      "the subdirectory `log`. Nothing was changed. Use the parent "
                                      "directory, or move the files into that subdirectory");
     list_logs(dir, "log", &stored);
-    if (has_name(&stored, "") && !has_name(services, ""))
+    if (zn_catalog_find(&stored, "") && !has_name(services, ""))
         return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
                                      " contains an unnamed log, which a service cannot read. "
                                      "Nothing was changed. Use another data directory");
-    const char *unopened = find_missing(&stored, services);
-    if (!unopened)
-        return 0;
-    add_logs_of_manifest(dir, &stored);
-    const char *added = find_missing(services, &stored);
-    if (!added)
+    const char *unopened = nullptr, *added = nullptr;
+    ZN_EACH_LOG (row, &stored)
+        if (!unopened && !has_name(services, row->name))
+            unopened = row->name;
+    for (size_t i = 0; i < services->n && !added; i++)
+        if (!zn_catalog_find(&stored, services->at[i]))
+            added = services->at[i];
+    if (!unopened || !added)
         return 0;
     return zn_error_set_for_path(
         diag, ZMQNET_ECONFIG, dir,

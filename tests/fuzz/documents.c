@@ -47,6 +47,11 @@ void same_document(const struct zn_document *a, const struct zn_document *b)
         if (x->is_used)
             same_key(x->admitted, y->admitted);
     }
+    assert(a->logs.n == b->logs.n);
+    for (size_t i = 0; i < a->logs.n; i++) {
+        const struct zn_listed_log *x = &a->logs.at[i], *y = &b->logs.at[i];
+        assert(strcmp(x->name, y->name) == 0 && x->is_orphan == y->is_orphan);
+    }
     for (size_t i = 0; i < a->retired_n; i++) {
         const struct zn_retired_key *x = &a->retired[i], *y = &b->retired[i];
         assert(strcmp(x->name, y->name) == 0 && x->is_of_client == y->is_of_client);

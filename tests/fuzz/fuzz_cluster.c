@@ -277,7 +277,7 @@ static void try_step(struct world *w)
         same_document(&w->next, &w->document);
         return;
     }
-    assert(zn_edit_has_open_step(&w->document, w->facts.wall_s));
+    assert(zn_edit_has_open_step(&w->document, w->facts.view, w->facts.wall_s));
     commit(w, ZN_KIN_NEWER);
 }
 

@@ -25,6 +25,21 @@ int zn_document_find(const struct zn_document *document, const char *name)
     return -1;
 }
 
+int zn_listed_logs_find(const struct zn_listed_logs *logs, const char *name)
+{
+    for (size_t i = 0; i < logs->n; i++)
+        if (strcmp(logs->at[i].name, name) == 0)
+            return (int)i;
+    return -1;
+}
+
+void zn_listed_logs_erase(struct zn_listed_logs *logs, const char *name)
+{
+    const int index = zn_listed_logs_find(logs, name);
+    if (index >= 0)
+        logs->at[index] = logs->at[--logs->n];
+}
+
 int zn_document_find_key(const struct zn_document *document, const uint8_t key[ZN_KEY_BYTES])
 {
     for (size_t i = 0; i < document->machines_n; i++)
@@ -176,6 +191,18 @@ static json_t *retired_to_json(const struct zn_retired_key *retired)
     return object;
 }
 
+static json_t *logs_to_json(const struct zn_listed_logs *logs)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < logs->n; i++) {
+        json_t *object = json_object();
+        zn_json_put(&object, "name", json_string(logs->at[i].name));
+        zn_json_put(&object, "is_orphan", json_boolean(logs->at[i].is_orphan));
+        zn_json_append(&list, object);
+    }
+    return list;
+}
+
 json_t *zn_document_to_json(const struct zn_document *document)
 {
     json_t *object = zn_lineage_to_json(&document->lineage);
@@ -191,6 +218,8 @@ json_t *zn_document_to_json(const struct zn_document *document)
     zn_json_put(&object, "clients", clients_to_json(document));
     zn_json_put(&object, "invitations", invitations);
     zn_json_put(&object, "retired", retired);
+    if (document->logs.n > 0)
+        zn_json_put(&object, "logs", logs_to_json(&document->logs));
     return object;
 }
 
@@ -257,6 +286,21 @@ static bool read_retired(const json_t *object, struct zn_retired_key *retired)
            read_name(object, retired->name);
 }
 
+static bool read_logs(const json_t *list, struct zn_listed_logs *logs)
+{
+    if (json_array_size(list) > ZN_RAFT_LOGS_MAX)
+        return false;
+    for (; logs->n < json_array_size(list); logs->n++) {
+        const json_t *object = json_array_get(list, logs->n);
+        struct zn_listed_log *log = &logs->at[logs->n];
+        log->is_orphan = zn_json_is_set(object, "is_orphan");
+        if (!zn_json_get_name(object, "name", log->name) ||
+            zn_listed_logs_find(logs, log->name) >= 0)
+            return false;
+    }
+    return true;
+}
+
 static bool is_consistent(const struct zn_document *document)
 {
     size_t witnesses_n = 0;
@@ -308,7 +352,8 @@ bool zn_document_from_json(const json_t *object, struct zn_document *document)
         is_valid = read_invitation(json_array_get(invitations, *i), &document->invitations[*i]);
     for (size_t *i = &document->retired_n; is_valid && *i < json_array_size(retired); ++*i)
         is_valid = read_retired(json_array_get(retired, *i), &document->retired[*i]);
-    return is_valid && is_consistent(document);
+    return is_valid && read_logs(json_object_get(object, "logs"), &document->logs) &&
+           is_consistent(document);
 }
 
 /* ---- addresses ---- */

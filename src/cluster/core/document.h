@@ -6,6 +6,8 @@
  * This layer only makes decisions. Time, randomness and the other machines reach it as arguments.
  * Each file calls only files further down; `make tidy` checks the order.
  *
+ *   catalog.c   which logs a machine has, how each opens, and what blocks an operation
+ *   life.c      what a machine is doing, and what may follow
  *   edit.c      the rules for changing the document
  *   view.c      what the machines report about themselves, and what an answer means
  *   token.c     the text of a token
@@ -54,6 +56,17 @@ struct zn_retired_key {
     bool is_of_client;
 };
 
+/* The logs that have begun in the cluster. Without this list, a log whose last copy has left with
+ * its machine would begin again, empty. A cluster of one needs no list, because its machine has
+ * every log. A leader of 0.5.0 drops the list, and a later leader builds it again. */
+struct zn_listed_logs {
+    size_t n;
+    struct zn_listed_log {
+        char name[ZN_NAME_MAX + 1];
+        bool is_orphan; /* its last copy was on a stolen machine, or one that a recovery dropped */
+    } at[ZN_RAFT_LOGS_MAX];
+};
+
 /* All keys are distinct, and so are the names of all machines and clients. */
 struct zn_document {
     struct zn_lineage lineage;
@@ -62,6 +75,7 @@ struct zn_document {
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
     struct zn_invitation invitations[ZN_INVITATIONS_MAX];
     struct zn_retired_key retired[ZN_RETIRED_KEYS_MAX]; /* oldest first */
+    struct zn_listed_logs logs;
 };
 
 /* A set of machines has a bit for each index in `machines`. */
@@ -78,6 +92,9 @@ int zn_document_find_key(const struct zn_document *document, const uint8_t key[Z
 int zn_document_find_client(const struct zn_document *document, const char *name);
 int zn_document_find_invitation(const struct zn_document *document,
                                 const uint8_t key[ZN_KEY_BYTES]);
+int zn_listed_logs_find(const struct zn_listed_logs *logs, const char *name);
+/* Does nothing if the log is not listed. */
+void zn_listed_logs_erase(struct zn_listed_logs *logs, const char *name);
 /* Returns in how many places the document has this key, whether valid or retired. */
 size_t zn_document_count_key(const struct zn_document *document, const uint8_t key[ZN_KEY_BYTES]);
 

@@ -242,6 +242,65 @@ static struct zn_keys one_key(const uint8_t key[ZN_KEY_BYTES])
     return keys;
 }
 
+/* ---- the listed logs: rule 12 ---- */
+
+/* Returns the running machines that have the log's data, and that are to keep it. */
+static uint64_t find_copies(const struct zn_document *document, const struct zn_log_view *log)
+{
+    const uint64_t keepers = zn_document_with_role(document, ZMQNET_ROLE_MEMBER) |
+                             zn_document_with_role(document, ZMQNET_ROLE_OBSERVER);
+    return log ? log->stored & keepers : 0;
+}
+
+/* Brings `logs`, which may be a copy of the document's list, up to date. Returns whether it has
+ * changed. */
+static bool list_logs(struct zn_listed_logs *logs, const struct zn_document *document,
+                      const struct zn_cluster_view *view)
+{
+    bool has_changed = false;
+    if (view->cataloguing != view->answered || (document->machines_n == 1 && logs->n == 0))
+        return false;
+    for (const struct zn_log_view *log = view->logs; log < view->logs + view->logs_n; log++) {
+        const int index = zn_listed_logs_find(logs, log->name);
+        if (zn_name_is_system_log(log->name) || !find_copies(document, log) ||
+            (index < 0 ? logs->n == ZN_RAFT_LOGS_MAX : !logs->at[index].is_orphan))
+            continue;
+        struct zn_listed_log *listed = index < 0 ? &logs->at[logs->n++] : &logs->at[index];
+        *listed = (struct zn_listed_log){};
+        stpcpy(listed->name, log->name);
+        has_changed = true;
+    }
+    const bool sees_all = view->answered == zn_machine_bit(document->machines_n) - 1 &&
+                          view->logs_n < ZN_RAFT_LOGS_MAX;
+    for (size_t i = logs->n; sees_all && i-- > 0;) {
+        if (logs->at[i].is_orphan || zn_view_find(view, logs->at[i].name))
+            continue;
+        zn_listed_logs_erase(logs, logs->at[i].name);
+        has_changed = true;
+    }
+    return has_changed;
+}
+
+/* The machine `leaving` already has its new role. */
+static enum zn_edit_verdict check_last_copies(const struct judging *j, uint64_t leaving)
+{
+    struct zn_listed_logs *logs = &j->document->logs;
+    for (struct zn_listed_log *listed = logs->at; listed < logs->at + logs->n; listed++) {
+        const struct zn_log_view *log = zn_view_find(j->view, listed->name);
+        const bool may_have_it = !(j->view->answered & leaving) || (log && (log->stored & leaving));
+        if (listed->is_orphan || !may_have_it || find_copies(j->document, log))
+            continue;
+        listed->is_orphan = true;
+        if (!j->edit->is_stolen)
+            return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
+                          "%s may have the last copy of %s, because no other running machine has "
+                          "that log. Start all machines with a release that opens this service. If "
+                          "the data is lost for good, remove the machine as stolen",
+                          j->edit->name, zn_name_phrase("log", listed->name).text);
+    }
+    return ZN_VERDICT_CHANGED;
+}
+
 /* ---- joining ---- */
 
 static bool is_expired(const struct zn_invitation *invitation, uint64_t wall_s)
@@ -348,7 +407,9 @@ static enum zn_edit_verdict check_services(const struct judging *j, enum zmqnet_
             zn_name_is_system_log(name) || !find_report(j->edit->logs, name))
             continue;
         const struct zn_log_view *log = zn_view_find(view, name);
-        if (!log || (log->dormant && !log->running))
+        if (log && log->closed && !log->running)
+            return WAIT(j, "the cluster's program has closed %s", name[0] ? name : "the log");
+        if (!log || !log->running)
             return REFUSE(j, ECONFIG,
                           "this machine runs %s, but the cluster does not. " SAME_RELEASE,
                           name[0] ? name : "an unnamed log");
@@ -465,9 +526,10 @@ static enum zn_edit_verdict remove_machine(const struct judging *j)
         return REFUSE(j, ESTATE, "%s is the last member. Add another machine first", edit->name);
     CHECK(check_majorities(j, members | zn_document_with_role(document, ZMQNET_ROLE_WITNESS)));
     if (edit->is_stolen)
-        return ZN_VERDICT_CHANGED;
+        return check_last_copies(j, bit);
     CHECK(check_executors(j, bit, members));
     CHECK(check_dormant_logs(j, bit));
+    CHECK(check_last_copies(j, bit));
     return check_versions(j, bit);
 }
 
@@ -554,6 +616,8 @@ enum zn_edit_verdict zn_edit_apply(struct zn_document *document, const struct zn
                       "the cluster's document has the highest possible version, which suggests "
                       "that the key of a machine was stolen. Stop the other machines, and use "
                       "`recover`");
+    if (verdict == ZN_VERDICT_CHANGED)
+        (void)list_logs(&document->logs, document, facts->view);
     document->lineage.version += verdict == ZN_VERDICT_CHANGED;
     return verdict;
 }
@@ -568,10 +632,12 @@ static int find_expired(const struct zn_document *document, uint64_t wall_s)
     return -1;
 }
 
-bool zn_edit_has_open_step(const struct zn_document *document, uint64_t wall_s)
+bool zn_edit_has_open_step(const struct zn_document *document, const struct zn_cluster_view *view,
+                           uint64_t wall_s)
 {
+    struct zn_listed_logs logs = document->logs;
     return in_phase(document, ZN_MACHINE_SETTLED) != zn_machine_bit(document->machines_n) - 1 ||
-           find_expired(document, wall_s) >= 0;
+           find_expired(document, wall_s) >= 0 || list_logs(&logs, document, view);
 }
 
 /* Rule 6. */
@@ -623,7 +689,9 @@ bool zn_edit_take_step(struct zn_document *document, const struct zn_edit_facts 
 {
     if (document->lineage.version == ZN_DOCUMENT_VERSION_MAX)
         return false;
-    bool has_changed = change_one_machine(document, facts->view);
+    /* This comes first, because dropping a machine changes the indexes to which the view refers. */
+    bool has_changed = list_logs(&document->logs, document, facts->view);
+    has_changed |= change_one_machine(document, facts->view);
     for (int expired; (expired = find_expired(document, facts->wall_s)) >= 0; has_changed = true)
         ERASE(document->invitations, document->invitations_n, expired);
     document->lineage.version += has_changed;

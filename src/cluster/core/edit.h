@@ -23,6 +23,9 @@
  *  10. A revocation is done when every listed machine has stored it.
  *  11. A log that no program has opened neither moves to new machines nor changes its voters.
  *      So a running machine that has such a log must stay, unless its key is stolen.
+ *  12. A log is listed while a machine has it, runs it or has lost it. The last copy of a listed log
+ *      must stay, even if its machine is down. If that machine is stolen, the log stays listed as an
+ *      orphan, so that it does not begin again by itself.
  */
 #ifndef ZN_CLUSTER_CORE_EDIT_H
 #define ZN_CLUSTER_CORE_EDIT_H
@@ -91,9 +94,10 @@ enum zn_edit_verdict {
 enum zn_edit_verdict zn_edit_apply(struct zn_document *document, const struct zn_edit *edit,
                                    const struct zn_edit_facts *facts, struct zmqnet_diag *diag);
 
-/* Returns whether a second step may be due: a promotion, the end of a removal, or the deletion of
- * an invitation. The leader derives these steps from the document alone. */
-bool zn_edit_has_open_step(const struct zn_document *document, uint64_t wall_s);
+/* Returns whether a second step may be due: a promotion, the end of a removal, the deletion of an
+ * invitation, or a change of the listed logs. No machine stores the progress of these steps. */
+bool zn_edit_has_open_step(const struct zn_document *document, const struct zn_cluster_view *view,
+                           uint64_t wall_s);
 /* Takes one such step, if the view allows it. Returns whether the document has changed. */
 bool zn_edit_take_step(struct zn_document *document, const struct zn_edit_facts *facts);
 

@@ -7,6 +7,8 @@
 
 /* The most machines in a managed cluster. */
 #define ZN_MACHINES_MAX 48
+/* The most logs of which a machine can know, including those that its program leaves closed. */
+#define ZN_CATALOG_MAX 128
 /* How many machines vote if their invitations name no role. */
 #define ZN_DEFAULT_VOTERS 7
 /* A token is valid for this long, before and after its time of issue. */

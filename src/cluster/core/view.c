@@ -41,6 +41,7 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
     zn_json_put(&report, "is_caught_up", json_boolean(is_caught_up(log)));
     zn_json_put(&report, "is_recovering", json_boolean(log->recovering));
     zn_json_put(&report, "executes", json_boolean(strcmp(log->standing, "executing") == 0));
+    zn_json_put(&report, "has_catalog", json_true());
     put_number(&report, "voters_n", voters_n);
     put_number(&report, "term", log->term);
     put_number(&report, "version", log->version);
@@ -56,11 +57,13 @@ void zn_view_shorten_reports(json_t *reports)
         json_object_del(json_array_get(reports, i), "members");
 }
 
-json_t *zn_view_write_dormant(const char *log)
+json_t *zn_view_write_dormant(const char *log, bool was_closed, bool is_lost)
 {
     json_t *report = json_object();
     zn_json_put(&report, "name", json_string(log));
     zn_json_put(&report, "is_dormant", json_true());
+    zn_json_put(&report, "was_closed", json_boolean(was_closed));
+    zn_json_put(&report, "is_lost", json_boolean(is_lost));
     return report;
 }
 
@@ -95,8 +98,16 @@ static void add_report(struct zn_log_view *log, const struct zn_document *docume
 {
     uint64_t term;
     bool leads = zn_json_is_set(report, "leads");
+    if (zn_json_is_set(report, "is_lost") && !zn_json_is_set(report, "was_closed")) {
+        log->lost |= zn_machine_bit(machine);
+        return;
+    }
     if (zn_json_is_set(report, "is_dormant")) {
         log->dormant |= zn_machine_bit(machine);
+        if (zn_json_is_set(report, "was_closed"))
+            log->closed |= zn_machine_bit(machine);
+        else
+            log->stored |= zn_machine_bit(machine);
         return;
     }
     log->running |= zn_machine_bit(machine);
@@ -110,6 +121,7 @@ static void add_report(struct zn_log_view *log, const struct zn_document *docume
     if (!zn_json_get_number(report, "term", UINT64_MAX, &term) || term == 0 ||
         (json_object_size(json_object_get(report, "members")) == 0 && log->term != 0))
         return;
+    log->stored |= zn_machine_bit(machine);
     uint64_t members, voters_n = 0;
     const uint64_t voters = read_members(document, report, &members);
     (void)zn_json_get_number(report, "voters_n", UINT32_MAX, &voters_n); /* 0.5.0 sends none */
@@ -143,6 +155,8 @@ void zn_view_add(struct zn_cluster_view *view, const struct zn_document *documen
         char name[ZN_NAME_MAX + 1];
         if (!zn_json_get_name(report, "name", name))
             continue;
+        if (zn_json_is_set(report, "has_catalog"))
+            view->cataloguing |= zn_machine_bit(machine);
         const struct zn_log_view *known = zn_view_find(view, name);
         size_t position = known ? (size_t)(known - view->logs) : view->logs_n;
         if (position == ZN_RAFT_LOGS_MAX)

@@ -15,6 +15,9 @@ struct zn_log_view {
     uint64_t executing; /* the machines whose release can execute the service */
     uint64_t running;   /* the machines whose program has opened the log */
     uint64_t dormant;   /* the machines that have its files, but whose program has not opened it */
+    uint64_t closed;    /* the dormant machines whose program has opened it, and closed it since */
+    uint64_t lost;      /* the machines that have lost its files, and have not opened it */
+    uint64_t stored;    /* the machines at which it has begun, unless they have closed it */
     uint64_t intact;    /* the machines that do not know of having lost entries */
 
     /* The remaining members are from the leader, or else from the machine with the latest term. */
@@ -31,6 +34,7 @@ struct zn_cluster_view {
     uint64_t answered;
     uint64_t
         current; /* the machines that have stored our version of the document, or a later one */
+    uint64_t cataloguing; /* the machines that also report lost logs, which 0.5.0 does not */
     size_t logs_n;
     struct zn_log_view logs[ZN_RAFT_LOGS_MAX];
 };
@@ -45,8 +49,8 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
  * make its request too long. */
 void zn_view_shorten_reports(json_t *reports);
 
-/* Returns the report about a stored log that is not open, or NULL if memory is short. */
-json_t *zn_view_write_dormant(const char *log);
+/* Returns the report about a log that is not open, or NULL if memory is short. */
+json_t *zn_view_write_dormant(const char *log, bool was_closed, bool is_lost);
 
 /* Adds what a machine has answered: its lineage, and the array of its reports. */
 void zn_view_add(struct zn_cluster_view *view, const struct zn_document *document, size_t machine,

@@ -39,16 +39,16 @@ int __wrap_zn_node_install(zmqnet_node *node, const zmqnet_peers *file,
 
 /* A join reads the logs, and then suspends them. The first write of an idle machine would rarely
  * fall between those steps by itself. */
-SIM_WRAP(zn_cluster_suspend);
-void __wrap_zn_cluster_suspend(struct zn_cluster *cluster, enum zn_suspension suspension)
+SIM_WRAP(zn_cluster_move);
+void __wrap_zn_cluster_move(struct zn_cluster *cluster, enum zn_life life)
 {
     struct sim_host *host = sim_this_host();
     struct sim_site *site = sim_site_of(host);
-    if (suspension == ZN_SUSPEND_CALLS && site->is_joining && !site->makes_calls && sim_one_in(2)) {
+    if (life == ZN_LIFE_MOVING && site->is_joining && !site->makes_calls && sim_one_in(2)) {
         site->makes_calls = true;
         host->now.burst += 4;
         sim_wake(sim_this_process(), host);
         sim_sleep((10 * ZN_MS) + (4 * (uint64_t)sim_world.plan->sync_us));
     }
-    __real_zn_cluster_suspend(cluster, suspension);
+    __real_zn_cluster_move(cluster, life);
 }

@@ -32,6 +32,8 @@ static void settle(void)
     *system_log = (struct zn_log_view){
         .name = ZN_SYSTEM_LOG,
         .caught_up = all,
+        .running = all,
+        .stored = all,
         .intact = all,
         .leader = __builtin_ctzll(members),
         .term = 1,
@@ -92,7 +94,7 @@ static bool step(void)
         same_document(&next, &document);
         return false;
     }
-    assert_true(zn_edit_has_open_step(&document, facts.wall_s));
+    assert_true(zn_edit_has_open_step(&document, facts.view, facts.wall_s));
     commit();
     return true;
 }
@@ -248,7 +250,7 @@ TEST(a_repeated_edit_changes_nothing_and_ends_as_done)
         assert_int_equal(step(), kind == ZN_EDIT_ADMIT || kind == ZN_EDIT_REMOVE);
         settle();
         assert_done(apply_kind(kind));
-        assert_false(zn_edit_has_open_step(&document, NOW_S));
+        assert_false(zn_edit_has_open_step(&document, facts.view, NOW_S));
     }
 }
 
@@ -426,7 +428,7 @@ TEST(invitations_outside_of_the_window_are_deleted)
     assert_int_equal(document.invitations_n, 2);
     assert_int_equal(zn_document_find_invitation(&document, key(INVITATION_KEY + 2)), 0);
     assert_int_equal(zn_document_find_invitation(&document, key(INVITATION_KEY + 3)), 1);
-    assert_false(zn_edit_has_open_step(&document, NOW_S) || step());
+    assert_false(zn_edit_has_open_step(&document, facts.view, NOW_S) || step());
     facts.wall_s -= 2; /* setting the clock back does not revive the token */
     assert_refused(admit(INVITATION_KEY, "new", 1), ESECURITY, ZN_TOKEN_EXPIRED_TEXT);
 }
@@ -867,6 +869,90 @@ TEST(a_member_with_a_log_that_does_not_run_stays_unless_it_is_stolen)
     assert_changes(remove_machine("m0"));
 }
 
+TEST(a_join_waits_while_the_program_of_the_cluster_is_closing_its_logs)
+{
+    begin("d");
+    assert_changes(invite(1, ""));
+    *seats = (struct zn_log_view){.name = "seats", .leader = -1, .dormant = 1, .closed = 1};
+    assert_waits(admit(1, "new", 2), "has closed seats");
+    seats->closed = 0;
+    assert_verdict(admit(1, "new", 2), REFUSED, ECONFIG, "runs seats, but the cluster does not");
+}
+
+/* ---- rule 12 ---- */
+
+/* Makes a cluster of three that lists "seats", and "rota", which only m0 has. */
+static struct zn_log_view *begin_with_closed_log(void)
+{
+    begin("ddd");
+    view.cataloguing = view.answered;
+    struct zn_log_view *rota = &view.logs[view.logs_n++];
+    *rota = (struct zn_log_view){.name = "rota", .leader = -1, .dormant = 1, .stored = 1};
+    assert_true(step());
+    assert_false(step());
+    assert_int_equal(document.logs.n, 2);
+    return rota;
+}
+
+static void stop_with_closed_log(void)
+{
+    stop(BIT(0));
+    view.cataloguing = view.answered;
+    view.logs_n--;
+    seats->leader = system_log->leader = 1;
+}
+
+TEST(the_last_copy_of_a_log_stays_even_if_its_machine_is_down)
+{
+    struct zn_log_view *rota = begin_with_closed_log();
+    stop_with_closed_log();
+    assert_false(step());
+    assert_verdict(remove_machine("m0"), BLOCKED, ESTATE, "last copy of the log \"rota\"");
+    assert_changes(invite(1, ""));
+    view.logs_n++;
+    rota->dormant = rota->stored = BIT(1);
+    assert_changes(remove_machine("m0"));
+    assert_false(document.logs.at[1].is_orphan);
+}
+
+TEST(a_log_that_has_left_with_a_stolen_machine_stays_listed_until_it_has_begun_again)
+{
+    struct zn_log_view *rota = begin_with_closed_log();
+    stop_with_closed_log();
+    assert_changes(remove_stolen("m0"));
+    assert_false(document.logs.at[0].is_orphan);
+    assert_true(document.logs.at[1].is_orphan);
+    view.answered = view.cataloguing = view.current = 7;
+    assert_false(step());
+    view.logs_n++;
+    rota->stored = BIT(1);
+    assert_true(step());
+    assert_false(document.logs.at[1].is_orphan);
+}
+
+TEST(a_log_is_listed_until_no_machine_reports_it)
+{
+    struct zn_log_view *rota = begin_with_closed_log();
+    *rota = (struct zn_log_view){.name = "rota", .leader = -1, .lost = BIT(0)};
+    assert_false(step());
+    view.logs_n--;
+    assert_true(step());
+    assert_int_equal(zn_listed_logs_find(&document.logs, "rota"), -1);
+}
+
+TEST(no_log_is_listed_while_a_machine_lacks_a_catalog_or_the_machine_is_alone)
+{
+    begin("ddd");
+    view.cataloguing = BIT(0) | BIT(1);
+    assert_false(step());
+    begin("d");
+    view.cataloguing = BIT(0);
+    assert_false(step());
+    assert_changes(invite(1, ""));
+    assert_changes(admit(1, "new", 2));
+    assert_int_equal(zn_listed_logs_find(&document.logs, "seats"), 0);
+}
+
 /* ---- rule 10 ---- */
 
 TEST(a_revocation_is_done_when_every_listed_machine_has_stored_it)
@@ -999,7 +1085,7 @@ TEST(a_new_cluster_has_one_voting_machine)
     assert_true(document.lineage.version == 1 && document.lineage.epochs_n == 1);
     assert_int_equal(document.clients_n + document.invitations_n + document.retired_n, 0);
     assert_int_equal(zn_document_with_role(&document, ZMQNET_ROLE_MEMBER), 1);
-    assert_false(zn_edit_has_open_step(&document, NOW_S));
+    assert_false(zn_edit_has_open_step(&document, facts.view, NOW_S));
 }
 
 TEST(a_recovery_retires_the_other_machines_and_keeps_clients_and_revocations)
@@ -1028,7 +1114,7 @@ TEST(the_survivor_votes_whatever_it_was_before)
         recover(self, 0xe2);
         assert_int_equal(zn_document_role(&document, 0), ZMQNET_ROLE_MEMBER);
         assert_int_equal(document.retired_n, 5);
-        assert_false(zn_edit_has_open_step(&document, NOW_S));
+        assert_false(zn_edit_has_open_step(&document, facts.view, NOW_S));
     }
 }
 
