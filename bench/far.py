@@ -101,6 +101,7 @@ def many_in_flight():
 def large_entries():
     """The bytes that the log commits, of those that plain TCP delivers to both followers."""
     with WanMesh(run=0, **ORDINARY) as mesh:
+        assert mesh.zmqnet("cluster", "create", "--data", mesh.dir / "alpha").code == 0
         procs = [
             mesh.spawn_at(
                 name,

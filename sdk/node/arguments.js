@@ -73,6 +73,7 @@ const RULES = {
     key: TEXT,
     listen: TEXT,
     create: FLAG,
+    awaitSetUp: FLAG,
     join: TOKEN,
     advertise: TEXT,
     setAside: FLAG,

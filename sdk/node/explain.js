@@ -133,8 +133,9 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `the ${noun} was not run, because the replicas have unrelated copies of ${log}. ` +
             `Choose one copy, and stop the replicas that have the other. ${SEE_STATUS}`,
         ECLUSTER:
-            `the ${noun} was not run, because the machine is joining a cluster, is recovering, ` +
-            `or has left its cluster. ${SEE_STATUS}`,
+            `the ${noun} was not run, because the machine is not set up, is joining a cluster, ` +
+            "is recovering, or has left its cluster. A new installation needs `zmqnet cluster " +
+            `create\`. ${SEE_STATUS}`,
         EDIVERGED:
             `the ${noun} was not run, because the replica's state of ${log} has diverged, or ` +
             `is disputed by another member. ${SEE_STATUS}`,

@@ -1047,8 +1047,8 @@ export interface LogOptions {
     state: State | Shards;
     /** The name of the log. By default, the log is unnamed. */
     log?: string;
-    /** The data directory, which is created with its parents if it is missing. The default is
-     * NAME.log, or NAME.LOG.log for a named log, in the current directory. */
+    /** The data directory, which is created if it is missing. The parents of an absolute path must
+     * exist. The default is NAME.log, or NAME.LOG.log for a named log, in the current directory. */
     dataDir?: string;
     /** The name of the program. A replica that runs a different program cannot hold this state. */
     program?: string;
@@ -1076,6 +1076,9 @@ export interface LogOptions {
 }
 
 export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
+    /** Start each log that no replica has. Beyond loopback, a log otherwise waits for one
+     * `zmqnet cluster create`, so that a missing disk starts nothing. */
+    create?: boolean;
     /** The "ADDRESS[:PORT]" to listen on. The default is the address in the peers file. */
     listen?: string;
     /** How long close() may spend on the snapshots of all logs, in milliseconds. These snapshots
@@ -1105,13 +1108,15 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * others whether it is still a member. The logs must have no `dataDir`, and no shards.
      * @param name by default, the name in the directory, or else the host name
      * @param options.create without `join`, create a cluster of one if the directory has none
+     * @param options.awaitSetUp without `create` and `join`, open a directory that belongs to no
+     *     cluster. Its logs then wait as they would with a peers file
      * @param options.listen without it, a cluster of one cannot be reached, and so cannot invite
      * @throws {MeshError} EINVAL (the token is mistyped), ECONFIG, EADDRINUSE, ESYSTEM
      */
     constructor(
         cluster: Cluster,
         name?: string | null,
-        options?: Omit<ReplicaOptions, "key" | "dataDir"> & JoinOptions & { create?: boolean },
+        options?: Omit<ReplicaOptions, "key" | "dataDir"> & JoinOptions & { awaitSetUp?: boolean },
     );
     readonly name: string;
     /** The operations of a managed cluster. With a peers file, they reject with ECONFIG. */

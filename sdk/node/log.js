@@ -148,10 +148,11 @@ export class Log {
         this.#state = state;
     }
 
-    open(native) {
+    open(native, create) {
         this.#native = native;
         addon.openLog(native, this.number, {
             ...this.#options,
+            create,
             dataDir: this.dataDir,
             backupDir: this.#options.backups?.dir,
             backupSeconds: (this.#options.backups?.every ?? 0) / 1000,

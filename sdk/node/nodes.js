@@ -41,8 +41,9 @@ const REPLICA_OPTIONS = [
     "httpWriteToken",
     "logs",
     "stopSnapshotTimeout",
+    "create",
 ];
-const MACHINE_OPTIONS = ["create", "join", "advertise", "setAside"];
+const MACHINE_OPTIONS = ["awaitSetUp", "join", "advertise", "setAside"];
 const CALL_OPTIONS = ["timeout", "signal"];
 const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
 const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
@@ -127,9 +128,9 @@ function settleBackup(indexOrText, status) {
 /* ---- what clients and replicas have in common ---- */
 
 /* The addon's options that say where a node's peers and keys are. */
-function placeOf(peers, name, { key, create, join, advertise, setAside }, dataDir) {
-    if (peers instanceof Cluster)
-        return { machineDir: peers.dataDir, create, join, advertise, setAside, key, dataDir };
+function placeOf(peers, name, { key, create, awaitSetUp, join, advertise, setAside }, dataDir) {
+    const ofMachine = { create, awaitSetUp, join, advertise, setAside };
+    if (peers instanceof Cluster) return { machineDir: peers.dataDir, ...ofMachine, key, dataDir };
     const reloads = name !== undefined && typeof peers === "string";
     return {
         key: key ?? keyBeside(peers, name ?? "client"),
@@ -471,11 +472,12 @@ export class Replica extends MeshNode {
         };
     }
 
-    #start({ channels = [], http, httpToken, httpWriteToken }) {
+    #start({ channels = [], create, http, httpToken, httpWriteToken }) {
         const { native } = this.#handle;
         this.name = this.#handle.name;
         for (const channel of channels) addon.openChannel(native, channel);
-        for (const log of this.#logs) log.open(native);
+        const createsLogs = create && !(this.cluster instanceof Cluster); // else the machine does
+        for (const log of this.#logs) log.open(native, createsLogs);
         const appendedTo = this.#logs.find(({ name }) => name === this.#logName);
         if (http !== undefined)
             addon.openHttp(native, appendedTo?.number, http, httpToken, httpWriteToken);

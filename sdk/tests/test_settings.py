@@ -3,6 +3,8 @@
 
 import json
 import pathlib
+import re
+import shutil
 import sys
 
 import pytest
@@ -134,6 +136,37 @@ def test_a_replica_of_the_default_peers_file_needs_no_creation(machines):
     machines.path.write_text(peers_text({"alpha": machines.port["alpha"]}))
     machines.serve("alpha", CREATE="0")
     assert not (machines.dir / "alpha/cluster.json").exists()
+
+
+@each_program
+def test_a_reachable_replica_of_a_peers_file_is_created_explicitly(machines):
+    (machines.dir / "mesh.json").write_text(peers_text({"alpha": machines.port["alpha"]}))
+    reachable = {"PEERS": "mesh.json", "LISTEN": "0.0.0.0"}
+    waiting = machines.start_with("alpha", **reachable)
+    wait_until(lambda: waiting.err.matching("zmqnet cluster create"), 60, "the replica waits")
+    machines.operate("create")
+    path = re.escape(f"{machines.dir.resolve()}/alpha")
+    wait_until(lambda: waiting.err.matching(f"{path}.*a new log begins"), 60, "it is created")
+    waiting.kill()
+
+    shutil.rmtree(machines.dir / "alpha")
+    machines.serve("alpha", CREATE="1", **reachable).kill()
+
+    shutil.rmtree(machines.dir / "alpha")
+    machines.operate("create")
+    machines.serve("alpha", **reachable)
+    request = machines.dir / "alpha/zmqnet.create"
+    wait_until(lambda: not request.exists(), 30, "the request is used up")
+
+
+@each_service
+@pytest.mark.parametrize("peers", [{}, {"PEERS": "mesh.json"}], ids=["managed", "peers_file"])
+def test_a_service_makes_only_the_parents_of_a_relative_directory(machines, peers):
+    (machines.dir / "mesh.json").write_text(peers_text({"alpha": machines.port["alpha"]}))
+    assert "mounted" in machines.refuses("alpha", DATA=machines.dir / "disk/shop", **peers)
+    assert not (machines.dir / "disk").exists()
+    started = machines.start_with("alpha", DATA="disk/shop", **peers)
+    wait_until(lambda: started.err.matching("a new log begins"), 60, "it is created")
 
 
 @pytest.mark.parametrize("program", ["command"])

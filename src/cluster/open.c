@@ -6,6 +6,7 @@
 #include "base/errors.h"
 #include "base/host_port.h"
 #include "cluster/internal.h"
+#include "disk/files/creation.h"
 #include "disk/files/names.h"
 #include "mesh/peers/keyed.h"
 #include "os/entropy.h"
@@ -236,7 +237,10 @@ static int fail_in_directory(const struct opening *o, int error)
 static int lock_directory(const struct opening *o)
 {
     struct zn_cluster *cluster = o->cluster;
-    bool may_make = o->options.create || cluster->first_join.token;
+    bool is_explicit = o->options.create || cluster->first_join.token;
+    bool may_make = is_explicit || o->options.await_set_up;
+    if (may_make && !is_explicit && zn_creation_check_parent(o->options.dir, o->diag) != 0)
+        return o->diag->code;
     if (zn_machine_check_owner(cluster->dir, o->diag) != 0)
         return o->diag->code;
     if (!may_make || zn_machine_make_directory(cluster->dir) == 0)
@@ -321,7 +325,7 @@ static int begin_state(struct opening *o)
         return o->diag->code;
     if (found == ZN_FOUND_SHARED_LOGS && !(joins && o->options.set_aside))
         return refuse_foreign_logs(o);
-    if (!joins && !o->options.create)
+    if (!joins && !o->options.create && !o->options.await_set_up)
         return zn_error_set_for_path(
             o->diag, ZMQNET_ECONFIG, cluster->dir,
             " belongs to no cluster. To start a new cluster there, set the "

@@ -80,7 +80,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     bool is_reported = event->fatal && fail(service, ZMQNET_ECLOSED, event->text);
     if (service->on_log_event)
         service->on_log_event(event, service->log_arg);
-    else if (!is_reported && event->kind != ZMQNET_RAFT_EVENT_BOOTSTRAPPED)
+    else if (!is_reported)
         print_line(service, zmqnet_raft_event_name(event->kind), event->text);
 }
 
@@ -128,6 +128,7 @@ static int find_settings(struct service *service, const struct zmqnet_raft_optio
         .join = options->join,
         .advertise = options->advertise,
         .set_aside = options->set_aside,
+        .makes_parents = log->create || log->replace,
         .is_dedicated = true,
         .services = &program,
     };
@@ -165,6 +166,7 @@ static int open_machine(struct service *service, const struct zmqnet_options *op
     const struct zmqnet_cluster_options cluster = {
         .dir = settings->dir,
         .create = settings->create,
+        .await_set_up = settings->await_set_up,
         .join = settings->join,
         .set_aside = settings->set_aside,
         .advertise = settings->advertise,
@@ -212,6 +214,7 @@ static int open_log(struct service *service, struct zmqnet_raft_options options,
     options.data_dir = data_dir;
     options.name = service->names.at[0];
     options.clients = true;
+    options.create |= service->settings.create && !service->settings.is_managed;
     options.replace |= defaults->replace;
     options.restore_as_copy |= defaults->restore_as_copy;
     if (!options.restore)
@@ -244,6 +247,8 @@ static int open_service(struct service *service, const struct zmqnet_raft_option
     int rc = find_settings(service, &log, &options, &node, diag);
     if (rc == 0)
         rc = zn_service_path(data_dir, service->settings.dir, "log", diag);
+    if (rc == 0) /* the settings have allowed any missing parents; the open reports a failure */
+        (void)!zn_machine_make_directory(service->settings.dir);
     if (rc == 0)
         rc = open_node(service, node, data_dir, diag);
     if (rc == 0 && options.core)

@@ -6,6 +6,7 @@
 
 #include "base/errors.h"
 #include "cluster/directory.h"
+#include "disk/files/creation.h"
 #include "log/backup/schedule.h"
 #include "mesh/peers/managed.h"
 #include "os/environment.h"
@@ -140,10 +141,26 @@ static bool read_join(struct zn_service_settings *settings, const char *given,
     zn_environment_token(environment, given, nullptr, token);
     stpcpy(settings->join, token->text);
     /* A machine whose join has failed must not fall back to a cluster of its own. */
-    settings->create = !token->text[0];
-    if (zn_environment_flag(environment, "ZMQNET_CREATE", false))
+    settings->await_set_up = !token->text[0];
+    settings->create =
+        zn_environment_flag(environment, "ZMQNET_CREATE", false) && settings->await_set_up;
+    if (settings->create)
         token->absence[0] = '\0';
-    return settings->create && !zn_environment_flag(environment, "ZMQNET_CREATE", true);
+    return settings->await_set_up && !zn_environment_flag(environment, "ZMQNET_CREATE", true);
+}
+
+/* The directory is checked as it was given, because the parents of a relative one may be made. */
+static int check_parent(const struct zn_service_settings *settings,
+                        const struct zn_service_options *options,
+                        struct zn_environment *environment, struct zmqnet_diag *diag)
+{
+    char given[PATH_MAX] = "";
+    bool runs_replica = !settings->is_client && (settings->is_managed || settings->name[0]);
+    if (!runs_replica || settings->create || settings->join[0] || options->makes_parents ||
+        zn_environment_flag(environment, "ZMQNET_REPLACE", false))
+        return 0;
+    read_text(environment, given, options->data_dir, "ZMQNET_DATA");
+    return zn_creation_check_parent(given, diag);
 }
 
 int zn_service_find_settings(struct zn_service_settings *settings,
@@ -178,7 +195,8 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     *diag = environment.error;
     if (diag->code == 0 && !settings->dir[0])
         zn_service_find_directory(settings->dir, options->services, diag);
-    if (diag->code == 0 && token.absence[0] && !settings->peers[0])
+    const bool is_requested = zn_creation_is_requested(settings->dir);
+    if (diag->code == 0 && token.absence[0] && !settings->peers[0] && !is_requested)
         zn_machine_check_without_token(settings->dir, token.absence, diag);
     if (diag->code != 0)
         return diag->code;
@@ -203,7 +221,9 @@ int zn_service_find_settings(struct zn_service_settings *settings,
     uid_t owner;
     if (settings->is_managed && zn_machine_is_foreign(settings->dir, &owner))
         choose_relay(settings);
-    if (settings->is_managed && must_not_create)
+    if (check_parent(settings, options, &environment, diag) != 0)
+        return diag->code;
+    if (settings->is_managed && must_not_create && !is_requested)
         return zn_machine_check_without_token(settings->dir, "ZMQNET_CREATE says no", diag);
     if (settings->is_managed)
         return 0;

@@ -34,8 +34,9 @@ struct zn_service_options {
     const char *peers, *name, *data_dir, *key, *listen, *http, *http_token, *http_write_token,
         *join, *advertise;
     bool set_aside;
-    bool is_client;    /* the process does not want to run the replica */
-    bool is_dedicated; /* it cannot be a client instead */
+    bool makes_parents; /* the log has the option `create` or `replace` */
+    bool is_client;     /* the process does not want to run the replica */
+    bool is_dedicated;  /* it cannot be a client instead */
     const struct zn_service_names *services;
 };
 
@@ -49,7 +50,8 @@ struct zn_service_settings {
      * directory, which is used only in messages. */
     bool is_managed;
     char join[PATH_MAX], advertise[PATH_MAX]; /* for struct zmqnet_cluster_options */
-    bool set_aside, create;
+    bool set_aside, await_set_up;
+    bool create; /* likewise. Under a peers file, it is the option of each log instead */
     /* A new cluster of one is about to start although ./peers.json exists. That is probably a
      * mistake, so the caller warns. */
     bool ignores_peers;

@@ -278,6 +278,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .program = JS_TO_TEXT(env, js_get(env, given, "program")),
         .version = js_to_uint32(env, js_get(env, given, "version")),
         .announced_version = js_to_uint32(env, js_get(env, given, "announcedVersion")),
+        .create = js_to_bool(env, js_get(env, given, "create")),
         .replace = js_to_bool(env, js_get(env, given, "replace")),
         .restore = JS_TO_TEXT(env, js_get(env, given, "restore")),
         .restore_as_copy = js_to_bool(env, js_get(env, given, "restoreAsCopy")),

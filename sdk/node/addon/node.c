@@ -208,6 +208,7 @@ struct opening *opening_new(struct handle *handle, napi_value given)
     o->cluster = (struct zmqnet_cluster_options){
         .dir = js_to_text(env, js_get(env, given, "machineDir"), o->texts.dir),
         .create = js_to_bool(env, js_get(env, given, "create")),
+        .await_set_up = js_to_bool(env, js_get(env, given, "awaitSetUp")),
         .join = js_to_text(env, js_get(env, given, "join"), o->texts.join),
         .set_aside = js_to_bool(env, js_get(env, given, "setAside")),
         .advertise = js_to_text(env, js_get(env, given, "advertise"), o->texts.advertise),

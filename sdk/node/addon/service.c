@@ -89,6 +89,7 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
     js_set(env, settings, "advertise", text_or_undefined(env, found.advertise));
     js_set(env, settings, "setAside", js_bool(env, found.set_aside));
     js_set(env, settings, "create", js_bool(env, found.create));
+    js_set(env, settings, "awaitSetUp", js_bool(env, found.await_set_up));
     js_set(env, settings, "warning", text_or_undefined(env, found.warning.text));
     js_set(env, settings, "namesOnlyDir", js_bool(env, found.names_only_dir));
     js_set(env, settings, "ignoresPeers", js_bool(env, found.ignores_peers));

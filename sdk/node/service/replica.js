@@ -21,7 +21,6 @@ export const STARTING = "the service is starting";
 const JOINING = "this machine is joining its cluster";
 const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
 const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
-const ROUTINE = ["bootstrapped", "recovered"];
 /* The standings in which waiting does not help a release: src/service/core/rollout.h. */
 const HINDERED = ["failed", "outdated", "refused"];
 
@@ -74,16 +73,17 @@ export class RunningReplica {
         const names = hosted.map(({ program }) => program);
         this.#services = hosted.map((one) => new RunningService(one, names));
         const options = settings.ofReplica;
-        const { isManaged, directory, create, token, advertise, setAside } = settings;
+        const { isManaged, directory, create, awaitSetUp, token, advertise, setAside } = settings;
         const dataDir = isManaged ? undefined : join(directory, "log");
         // Deferred, because a machine may wait for a second until the other machines answer.
-        const ofMachine = { create, join: token, advertise, setAside, [DEFERRED]: true };
+        const ofMachine = { awaitSetUp, join: token, advertise, setAside, [DEFERRED]: true };
         this.#replica = new Replica(
             isManaged ? new Cluster(directory) : settings.peers,
             settings.name,
             {
                 ...options,
                 ...(isManaged && ofMachine),
+                create,
                 key: settings.keyFile,
                 logs: this.#services.map((service) => service.logIn(dataDir)),
             },
@@ -93,7 +93,7 @@ export class RunningReplica {
         });
         this.#replica.on("error", (error) => (this.#failure = error));
         this.#replica.on("logEvent", ({ kind, fatal, text }) => {
-            const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
+            const isQuiet = kind === "recovered" && ["warn", "error"].includes(options.logLevel);
             if (!fatal && !isQuiet) printError(text);
         });
     }

@@ -350,22 +350,24 @@ static PyObject *log_open(struct log *log, PyObject *args, PyObject *keywords)
                             "stop_on_divergence",
                             "records_bytes_max",
                             "backups",
+                            "create",
                             NULL};
     struct zmqnet_raft_options options = {0};
     struct py_node *node;
     PyObject *callbacks;
-    int has_digest, replace, as_copy, other_log, clients, leases, stops;
+    int has_digest, replace, as_copy, other_log, clients, leases, stops, create;
     unsigned long long records_bytes_max;
     if (log->node)
         return PyErr_Format(PyExc_ValueError, "the log is already open");
     if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&O!pO&O&O&IIpO&pppppK(O&II)", names, py_to_node, &node, &PyDict_Type,
+            args, keywords, "O&O!pO&O&O&IIpO&pppppK(O&II)p", names, py_to_node, &node, &PyDict_Type,
             &callbacks, &has_digest, py_to_name, &options.data_dir, py_to_name, &options.name,
             py_to_name, &options.program, &options.version, &options.announced_version, &replace,
             py_to_name, &options.restore, &as_copy, &other_log, &clients, &leases, &stops,
             &records_bytes_max, py_to_name, &options.backups.dir, &options.backups.interval_s,
-            &options.backups.keep))
+            &options.backups.keep, &create))
         return NULL;
+    options.create = create;
     options.replace = replace;
     options.restore_as_copy = as_copy;
     options.restore_other_log = other_log;

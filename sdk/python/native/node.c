@@ -89,15 +89,17 @@ static int to_optional_peers(PyObject *value, void *peers)
     return value == Py_None || py_to_peers(value, peers);
 }
 
-/* Fills a `struct zmqnet_cluster_options` from (dir, create, join, set_aside, advertise). */
+/* Fills a `struct zmqnet_cluster_options` from (dir, create, join, set_aside, advertise,
+ * await_set_up). */
 static int to_machine(PyObject *tuple, void *to)
 {
     struct zmqnet_cluster_options *machine = to;
-    int create, set_aside;
-    if (!PyArg_ParseTuple(tuple, "ypzpz", &machine->dir, &create, &machine->join, &set_aside,
-                          &machine->advertise))
+    int create, set_aside, await_set_up;
+    if (!PyArg_ParseTuple(tuple, "ypzpzp", &machine->dir, &create, &machine->join, &set_aside,
+                          &machine->advertise, &await_set_up))
         return false;
     machine->create = create;
+    machine->await_set_up = await_set_up;
     machine->set_aside = set_aside;
     return true;
 }

@@ -84,6 +84,7 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     py_put(&settings, "advertise", path_or_none(found.advertise));
     py_put(&settings, "set_aside", PyBool_FromLong(found.set_aside));
     py_put(&settings, "create", PyBool_FromLong(found.create));
+    py_put(&settings, "await_set_up", PyBool_FromLong(found.await_set_up));
     py_put(&settings, "warning", py_text(found.warning.text));
     py_put(&settings, "names_only_dir", PyBool_FromLong(found.names_only_dir));
     py_put(&settings, "ignores_peers", PyBool_FromLong(found.ignores_peers));

@@ -152,8 +152,9 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"one copy, and stop the replicas that have the other. {SEE_STATUS}"
         ),
         lib.ECLUSTER: (
-            f"the {noun} was not run, because the machine is joining a cluster, is recovering, or "
-            f"has left its cluster. {SEE_STATUS}"
+            f"the {noun} was not run, because the machine is not set up, is joining a cluster, is "
+            f"recovering, or has left its cluster. A new installation needs `zmqnet cluster "
+            f"create`. {SEE_STATUS}"
         ),
         lib.EDIVERGED: (
             f"the {noun} was not run, because the replica's state of {log} has diverged, or "

@@ -270,12 +270,12 @@ class Node:
         reload: Callable[[bool], Outcome] | Name = None,
         reload_key: Name = None,
         local_replica: Name = None,
-        machine: tuple[bytes, bool, str | None, bool, str | None] = ...,
+        machine: tuple[bytes, bool, str | None, bool, str | None, bool] = ...,
         beside: bytes = ...,
     ) -> Outcome:
         """`reload` is a function that gets `force`, or the path of the peers file. `machine` opens
-        a machine of a managed cluster: (dir, create, join, set_aside, advertise). `beside` opens a
-        client of the machine in that directory."""
+        a machine of a managed cluster: (dir, create, join, set_aside, advertise, await_set_up).
+        `beside` opens a client of the machine in that directory."""
     def close(self) -> None: ...
     def __bool__(self) -> bool:
         """Whether the node is open."""

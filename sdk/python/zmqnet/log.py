@@ -23,7 +23,6 @@ from .state import Entry, File, Query, Shard, Shards, State, Writer
 from .status import Fields, LogEvent
 
 VERSION_MAX = (1 << 32) - 1
-ROUTINE_EVENTS = ("bootstrapped", "recovered")
 
 # The states that a log has had, by id(): a dict has no hash.
 used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
@@ -71,8 +70,9 @@ class Log:
 
     state               A State, or Shards for a sharded log. Use a new object each time a replica
                         starts, because the log is replayed at startup.
-    data_dir            The data directory, which no other replica may use. It is created, with its
-                        parents, if it is missing. In a managed cluster, pass None.
+    data_dir            The data directory, which no other replica may use. It is created if it is
+                        missing, but the parents of an absolute path must exist. In a managed
+                        cluster, pass None.
     name                Distinguishes the logs of a mesh. It must be the same at all replicas.
     program             The name of the program. A program with another name cannot hold this log's
                         state or restore its backups.
@@ -324,7 +324,7 @@ class Log:
 
     def _on_event(self, fields: Fields) -> None:
         event = LogEvent(**fields)
-        level = logging.INFO if event.kind in ROUTINE_EVENTS else logging.WARNING
+        level = logging.INFO if event.kind == "recovered" else logging.WARNING
         if event.fatal:
             self._why_ended = event.text
             level = logging.CRITICAL

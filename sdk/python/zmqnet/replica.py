@@ -130,7 +130,11 @@ class Replica(Node):
         replica = Replica(Cluster("machine.data"), create=True, listen="0.0.0.0")
 
     create                 Creates a cluster of one machine, unless the directory belongs to a
-                           cluster, or `join` is set.
+                           cluster, or `join` is set. With a peers file, it starts each log that no
+                           replica has. Beyond loopback, a log otherwise waits for one
+                           `zmqnet cluster create`, so that a missing disk starts nothing.
+    await_set_up           Without `create` and `join`, opens a directory that belongs to no
+                           cluster. Its logs then wait as they would with a peers file.
     join                   A token from Cluster.invite(). The machine joins after start(), and
                            refuses calls until then. The token is ignored once it has joined.
     set_aside              For `join`, as in Cluster.join().
@@ -174,12 +178,13 @@ class Replica(Node):
         on_leadership: typing.Callable[[int], object] | None = None,
         logs: typing.Iterable[Log] = (),
         create: bool = False,
+        await_set_up: bool = False,
         join: str | None = None,
         set_aside: bool = False,
         advertise: str | None = None,
         on_end: typing.Callable[[Error], object] | None = None,
     ) -> None:
-        check_flags(create=create, set_aside=set_aside)
+        check_flags(create=create, await_set_up=await_set_up, set_aside=set_aside)
         check_token("join", join or "")
         self._machine: dict[str, object] = {}  # for Node.open()
         if isinstance(peers, Cluster):
@@ -189,10 +194,11 @@ class Replica(Node):
                     "directory, so it cannot have the options `key`, `on_reload` and `data_dir`"
                 )
             directory = os.fsencode(peers.data_dir)
-            self._machine["machine"] = directory, create, join or None, set_aside, advertise or None
-        elif create or join or set_aside or advertise or on_end:
+            machine = directory, create, join or None, set_aside, advertise or None, await_set_up
+            self._machine["machine"] = machine
+        elif await_set_up or join or set_aside or advertise or on_end:
             raise TypeError(
-                "options such as `create` and `join` configure a managed cluster. Pass "
+                "options such as `join` and `advertise` configure a managed cluster. Pass "
                 "zmqnet.Cluster(directory) instead of the peers file"
             )
         elif not name:
@@ -231,6 +237,8 @@ class Replica(Node):
                 "options such as `data_dir` and `log` configure a replicated log, so they also "
                 "need state="
             )
+        for one in self._logs:
+            one._options["create"] = create and not self._machine
         self._listen = listen
         self._http = http
         self._http_token = http_token

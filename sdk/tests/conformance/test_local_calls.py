@@ -100,6 +100,7 @@ def test_a_process_of_another_container_is_not_taken_for_a_child(start):
 def test_calls_work_although_the_replica_no_longer_has_its_address(mesh, start, address):
     mesh.path.write_text(json.dumps({"replicas": [{"name": "alpha", "address": address}]}))
     mesh.make_keys()
+    mesh.environment["ZMQNET_CREATE"] = "1"
     elsewhere = container("ip link set lo up; ip address add 192.0.2.77/32 dev lo")
     first, second = (
         start(before=elsewhere, name="alpha", listen="0.0.0.0").ready() for _ in range(2)

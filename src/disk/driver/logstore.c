@@ -179,6 +179,12 @@ struct zn_datafile zn_logstore_place(const struct zn_logstore *store)
     return zn_datafile_subdirectory(store->options.log);
 }
 
+const char *zn_logstore_real_path(const struct zn_logstore *store)
+{
+    bool is_known = store->dir && store->dir->files.real_path[0] != '\0';
+    return is_known ? store->dir->files.real_path : store->options.path;
+}
+
 int zn_logstore_explain(const struct zn_logstore *store, const struct zn_fault *fault,
                         const char *then, struct zmqnet_diag *diag)
 {

@@ -540,6 +540,8 @@ int zn_logstore_error(const struct zn_logstore *store, uint64_t now_us);
 /* Returns the name of the log's subdirectory if the data directory also has other logs, and ""
  * otherwise. */
 struct zn_datafile zn_logstore_place(const struct zn_logstore *store);
+/* Returns the absolute path of the data directory, or else the path as it was given. */
+const char *zn_logstore_real_path(const struct zn_logstore *store);
 /* Like zn_fault_explain(). It may also be called after zn_logstore_finish(). */
 int zn_logstore_explain(const struct zn_logstore *store, const struct zn_fault *fault,
                         const char *then, struct zmqnet_diag *diag);

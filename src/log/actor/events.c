@@ -130,7 +130,11 @@ __attribute__((format(printf, 4, 0))) static void report(struct zn_actor *actor,
     char rest[sizeof diag.text - sizeof "..."];
     int n = snprintf(rest, sizeof rest, "%s%s: ", place.name[0] ? "/" : "", place.name);
     vsnprintf(rest + n, sizeof rest - (size_t)n, format, args);
-    zn_error_set_for_path(&diag, 0, actor->options->data_dir, "%s", rest);
+    /* A log that starts by accident has usually been given the wrong working directory. */
+    const char *dir = event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED
+                          ? zn_logstore_real_path(actor->store)
+                          : actor->options->data_dir;
+    zn_error_set_for_path(&diag, 0, dir, "%s", rest);
     snprintf(event->text, sizeof event->text, "%s", diag.text);
     event->prefix_bytes = (uint32_t)(strlen(diag.text) - strlen(rest + n));
     pass_to_owner(actor, consequence, event);

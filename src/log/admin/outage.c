@@ -93,13 +93,46 @@ static bool awaits_bootstrap(const struct zn_survey_log *r)
     return is_awaited;
 }
 
+/* Returns a replica at which the operator can create the log, or NULL if none waits for that. */
+static const char *find_awaiting_set_up(const struct zn_survey_log *r)
+{
+    ZN_SURVEY_EACH (r, name, own)
+        if (own->awaits_set_up)
+            return name;
+    return NULL;
+}
+
+/* What loses nothing comes first. */
+static void advise_on_set_up(struct zn_findings *f, const struct census *c, const char *name)
+{
+    if (c->silent_n > 0)
+        ZN_ADVISE(f, "Start the other replicas first, because they may have the data.");
+    ZN_ADVISE(f, "If %s had data, its disk may not be mounted: mount the disk, and restart %s.",
+              name, name);
+    if (f->is_managed)
+        ZN_ADVISE(f, "To join a cluster, run `zmqnet cluster join`. To restore a backup, run "
+                     "`zmqnet cluster recover BACKUP`.");
+    else
+        ZN_ADVISE(f, "A replica joins by itself if its peers have the data. To restore a backup, "
+                     "start all replicas with the option `restore`, and continue as for a new "
+                     "installation.");
+    ZN_ADVISE(f, "For a new installation, run this once, at %s: zmqnet cluster create --data DIR",
+              name);
+}
+
 static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log *r,
                               const struct census *c)
 {
-    bool needs_person = c->silent_n > 0 || c->has_fault || c->waiting_s >= ZN_HEALTH_PATIENCE_S;
+    const char *awaiting = find_awaiting_set_up(r);
+    bool needs_person =
+        awaiting || c->silent_n > 0 || c->has_fault || c->waiting_s >= ZN_HEALTH_PATIENCE_S;
     ZN_FOUND(f, NOT_SET_UP, "", needs_person,
              "Writes are not possible, because the installation is not set up yet%s.",
              c->silent_n > 0 ? ", or the machines with its data are down" : "");
+    if (awaiting) {
+        advise_on_set_up(f, c, awaiting);
+        return;
+    }
     if (c->voters_n == 1 && !needs_person) {
         ZN_ADVISE(f, "Wait. The replica is creating its log.");
         return;

@@ -7,6 +7,7 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/names.h"
+#include "disk/files/creation.h"
 #include "log/api/server.h"
 #include "log/host/log.h"
 #include "mesh/loop/manager.h"
@@ -153,6 +154,8 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     zmqnet_peers_free(&file);
     int rc = check_shards(&own, shards_n, diag);
     const struct zn_log_server server = {zn_server_handle, zn_server_handle_long_poll};
+    if (rc == 0 && !own.create && !own.replace)
+        rc = zn_creation_check_parent(own.data_dir, diag);
     if (rc == 0)
         rc = zn_log_open(raft, node, &own, shards_n, server, diag);
     if (rc == 0)

@@ -379,6 +379,11 @@ static int serve_call(const struct incoming *in)
         return zn_group_summarize(raft->group).leader == ZN_NO_SLOT
                    ? refuse(in, ZMQNET_ENOLEADER, nullptr)
                    : start_read(in);
+    if (raft->calls->view.is_not_set_up)
+        return refuse(in, ZMQNET_ECLUSTER,
+                      "the replica has no data, and is not set up. If it had data, check that its "
+                      "disk is mounted. For a new installation, run `zmqnet cluster create --data "
+                      "DIR` on its machine");
     if (zn_calls_refusal(raft->calls) != 0)
         return refuse(in, status_for_client(zn_calls_refusal(raft->calls)), NULL);
     if (!raft->calls->view.keeps_state)

@@ -111,6 +111,7 @@ struct zn_calls_view {
     /* The reason why the state cannot serve callers: ZMQNET_EDIVERGED, ZMQNET_EAPPLY,
      * ZMQNET_ECONFLICT, ZMQNET_ECLUSTER or ZMQNET_ECLOSED. It is 0 if the state can serve them. */
     int state_error;
+    bool is_not_set_up; /* that is the reason for ZMQNET_ECLUSTER, so waiting does not help */
     /* The same for the read index of a backup, which a replica confirms even during a dispute. */
     int backup_error;
     /* An index that is known to be committed, which new commands use as their `since`. It is never

@@ -98,6 +98,7 @@ void zn_calls_driver_tell(struct zn_group *group)
     view->keeps_state = zn_group_keeps_state(group);
     view->is_replaying = zn_divergence_is_replaying(&group->divergence);
     view->state_error = zn_group_state_error(group);
+    view->is_not_set_up = group->bootstrap.is_not_set_up && !group->is_suspended;
     view->backup_error = zn_group_backup_error(group);
     /* A `since` of 0 means "not set". 1 is safe even before any commit: the first entry is a
      * configuration, so every command comes after it. */

@@ -17,6 +17,8 @@ void zn_blocker_report(struct zn_log *log, const struct zn_raft_event *event)
         blocker->text[0] = '\0';
     if (!event->is_fatal && event->kind != ZMQNET_RAFT_EVENT_WAITING)
         return;
+    if (!event->is_fatal && zn_log_bootstrap_of(log)->is_not_set_up)
+        return; /* the status has `awaits_set_up` for that */
     snprintf(blocker->text, sizeof blocker->text, "%s", event->text + event->prefix_bytes);
     zn_make_printable(blocker->text); /* a path need not be UTF-8, but a status must be */
     blocker->is_fatal = event->is_fatal;

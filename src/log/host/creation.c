@@ -11,27 +11,21 @@
 #include "log/host/internal.h"
 #include "mesh/peers/managed.h"
 
-static struct zn_bootstrap *bootstrap_of(const zmqnet_raft *raft)
-{
-    const struct zn_log *log = raft->log;
-    return log->shards ? &log->shards->bootstrap.rules : zn_group_bootstrap(log->handle.group);
-}
-
 static bool may_create(const zmqnet_raft *raft)
 {
-    return zn_bootstrap_may_create(bootstrap_of(raft), raft->actor->roster);
+    return zn_bootstrap_may_create(zn_log_bootstrap_of(raft->log), raft->actor->roster);
 }
 
 bool zn_log_awaits_creation(const zmqnet_raft *raft)
 {
-    return zn_bootstrap_awaits_request(bootstrap_of(raft), raft->actor->roster);
+    return zn_bootstrap_awaits_request(zn_log_bootstrap_of(raft->log), raft->actor->roster);
 }
 
 void zn_log_request_creation(zmqnet_raft *raft)
 {
     if (!may_create(raft))
         return;
-    bootstrap_of(raft)->stance = ZN_STANCE_REQUESTED;
+    zn_log_bootstrap_of(raft->log)->stance = ZN_STANCE_REQUESTED;
     if (raft->group)
         zn_group_owner_changed(raft->group);
     else
@@ -80,7 +74,7 @@ static bool is_request_pending(const struct zn_logs *logs)
 {
     for (int i = 0; i < logs->n; i++) {
         const zmqnet_raft *raft = &logs->at[i]->handle;
-        const struct zn_bootstrap *bootstrap = bootstrap_of(raft);
+        const struct zn_bootstrap *bootstrap = zn_log_bootstrap_of(raft->log);
         bool is_starting = zn_bootstrap_is_decided(bootstrap)
                                ? bootstrap->durable.identity.log_id == 0
                                : may_create(raft);
@@ -126,7 +120,7 @@ void zn_log_take_stance(zmqnet_raft *raft, const struct zmqnet_raft_options *opt
 {
     const struct zn_log *log = raft->log;
     zmqnet_node *node = raft->actor->node;
-    struct zn_bootstrap *bootstrap = bootstrap_of(raft);
+    struct zn_bootstrap *bootstrap = zn_log_bootstrap_of(raft->log);
     const bool is_stored = !zn_node_is_managed(node) && has_stored_request(log);
     log->logs->requests.may_exist |= is_stored;
     if (zn_bootstrap_is_decided(bootstrap))
@@ -150,7 +144,7 @@ static int refuse(const zmqnet_raft *raft, struct zmqnet_diag *diag)
 {
     const struct zn_roster *roster = raft->actor->roster;
     const char *name = zn_roster_self(roster)->name;
-    if (!zn_bootstrap_is_participant(bootstrap_of(raft), roster, roster->self))
+    if (!zn_bootstrap_is_participant(zn_log_bootstrap_of(raft->log), roster, roster->self))
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "%s stores no log, so it cannot create one. Repeat this at a member",
                             name);
@@ -174,7 +168,7 @@ int zn_logs_serve_creation(void *arg, bool *is_pending, struct zmqnet_diag *diag
         zmqnet_raft *raft = &logs->at[i]->handle;
         if (raft->actor->is_detached)
             continue;
-        if (may_create(raft) || zn_bootstrap_is_decided(bootstrap_of(raft)))
+        if (may_create(raft) || zn_bootstrap_is_decided(zn_log_bootstrap_of(raft->log)))
             is_served = true;
         else
             unable = raft;

@@ -259,6 +259,12 @@ static inline struct zn_shard *zn_shard_of(zmqnet_raft *handle)
     return handle == &handle->log->handle ? NULL : (struct zn_shard *)handle;
 }
 
+/* Returns the bootstrap of the whole log. */
+static inline struct zn_bootstrap *zn_log_bootstrap_of(const struct zn_log *log)
+{
+    return log->shards ? &log->shards->bootstrap.rules : zn_group_bootstrap(log->handle.group);
+}
+
 static inline bool zn_handle_is_stopped(const zmqnet_raft *handle)
 {
     return handle->calls->view.is_stopped;

@@ -342,9 +342,14 @@ bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *r
             bootstrap->peers[slot].has_reported = false;
     if (bootstrap->asking_since_us == 0)
         bootstrap->asking_since_us = bootstrap->news_us = now_us;
+    bool was_not_set_up = bootstrap->is_not_set_up;
     bootstrap->is_not_set_up =
         zn_bootstrap_awaits_request(bootstrap, roster) &&
         (have_all_reported(bootstrap, roster) || now_us >= bootstrap->asking_since_us + SETTLE_US);
+    if (was_not_set_up && !bootstrap->is_not_set_up) { /* any other obstacle matters only now */
+        bootstrap->told = not_blocked;
+        bootstrap->news_us = now_us;
+    }
     if (zn_bootstrap_is_decided(bootstrap))
         return false;
 

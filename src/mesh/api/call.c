@@ -66,7 +66,7 @@ static void classify_for_log(const zmqnet_node *node, struct zn_pending *p, cons
     struct zn_log_request request;
     if (!zn_log_request_decode(body, bytes, &request))
         return;
-    p->call.is_lasting = zn_log_is_diverged;
+    p->call.is_lasting = zn_log_is_lasting;
     p->call.is_query = request.operation == ZN_LOG_QUERY;
     p->call.counts_crashes = request.counts_crashes && node->self < 0 && p->call.ask == ZN_ASK_ONE;
     p->is_append = request.operation == ZN_LOG_APPEND && request.id.seq == 0;

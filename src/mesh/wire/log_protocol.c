@@ -405,11 +405,12 @@ bool zn_log_is_shed(const struct zmqnet_delivery *answer)
            response.status == ZMQNET_EFULL;
 }
 
-bool zn_log_is_diverged(const struct zmqnet_delivery *answer)
+bool zn_log_is_lasting(const struct zmqnet_delivery *answer)
 {
     struct zn_log_response response;
     return zn_log_response_decode(answer->reply, answer->reply_bytes, &response) &&
-           response.status == ZMQNET_EDIVERGED;
+           (response.status == ZMQNET_EDIVERGED ||
+            (response.status == ZMQNET_ECLUSTER && response.text_bytes > 0));
 }
 
 static int status_of_answer(const struct zmqnet_delivery *answer, enum zn_log_operation operation,

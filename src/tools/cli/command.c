@@ -383,7 +383,9 @@ void zn_command_log_problem(const struct zn_log_answer *answer, const char *via,
                        "select a log with --log-name, and a shard with --shard-key", "%s: %s", via,
                        zn_text_string(&why));
     else
-        zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s: %s", via, zn_text_string(&why));
+        zn_problem_set(problem,
+                       response->status == ZMQNET_ECLUSTER ? ZN_PROBLEM_FAILED : ZN_PROBLEM_REFUSED,
+                       "", "%s: %s", via, zn_text_string(&why));
     zn_text_free(&why);
 }
 

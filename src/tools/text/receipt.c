@@ -202,8 +202,10 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
             problem, ZN_PROBLEM_NO_QUORUM, "to see which replicas are up, run: zmqnet status",
             "%s: the message was not appended, because no leader was elected in time", via);
     else if (status == ZMQNET_ECLUSTER)
-        zn_problem_set(problem, ZN_PROBLEM_FAILED, "to see why, run: zmqnet status",
-                       "%s refuses requests, because it is joining, recovering or fenced", via);
+        zn_problem_set(
+            problem, ZN_PROBLEM_FAILED, "to see why, run: zmqnet status",
+            "%s refuses requests, because it is not set up, or is joining, recovering or fenced",
+            via);
     else if (status == ZMQNET_ECONFLICT)
         zn_problem_set(problem, ZN_PROBLEM_FAILED,
                        "to see which replicas have which log, run: zmqnet status",

@@ -85,7 +85,7 @@ def test_only_the_hosts_of_the_peers_file_are_admitted():
 def test_every_command_tells_a_stranger_the_cures():
     with Hosts() as mesh:
         for name in "alpha", "bravo":
-            mesh.start(name, args=("--data", mesh.dir / name))
+            mesh.start(name, args=("--data", mesh.dir / name, "--create"))
         for command in (
             ("send", "--ordered", "text"),
             ("send", "-n", "bravo", "text"),

@@ -351,10 +351,10 @@ def settings_of(programs: list[str], options: Options, is_dedicated: bool = Fals
     if found["ignores_peers"]:
         logger.warning(NO_NAME, ", ".join(programs), found["directory"])
     of_replica = {
-        name: found[name] for name in ("listen", "http", "http_token", "http_write_token")
+        name: found[name] for name in ("listen", "http", "http_token", "http_write_token", "create")
     }
     if found["is_managed"]:
-        of_replica |= {name: found[name] for name in (*OF_CLUSTER, "create")}
+        of_replica |= {name: found[name] for name in (*OF_CLUSTER, "await_set_up")}
     return Settings(
         peers=pathlib.Path(found["peers"]),
         name=found["name"],

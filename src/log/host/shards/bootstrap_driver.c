@@ -268,6 +268,7 @@ void zn_log_bootstrap_turn(struct zn_shards *shards)
     struct zn_bootstrap *rules = &shards->bootstrap.rules;
     follow_file_and_shards(shards);
     (void)zn_bootstrap_step(rules, &shards->roster, shards->actor.now_us);
+    shards->calls.view.is_not_set_up = rules->is_not_set_up;
     if (!rules->is_in_conflict)
         shards->calls.view.state_error = rules->is_not_set_up ? ZMQNET_ECLUSTER : 0;
     if (rules->durable.identity.log_id != 0)

@@ -96,9 +96,11 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "members or from its own earlier results",
                        via);
     else if (result == ZMQNET_ECLUSTER)
-        zn_problem_set(&problem, ZN_PROBLEM_FAILED,
-                       "use another machine. To back up this machine anyway, select it with -n",
-                       "%s: no backup was made, because it is joining, recovering or fenced", via);
+        zn_problem_set(
+            &problem, ZN_PROBLEM_FAILED,
+            "use another machine. To back up this machine anyway, select it with -n",
+            "%s: no backup was made, because it is not set up, or is joining, recovering or fenced",
+            via);
     else if (result == ZMQNET_ECONFLICT)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED,
                        "to back up one of the logs, select one of its replicas with -n",

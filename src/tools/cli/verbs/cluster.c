@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "disk/files/creation.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
@@ -27,8 +28,12 @@ struct invocation {
 
 static int create(struct invocation *call)
 {
-    TELL(call, "this machine is set up. A log that no replica has starts once its members run\n");
-    return zmqnet_cluster_create(call->o->data, call->timeout_ms, &call->diag);
+    int rc = zmqnet_cluster_create(call->o->data, call->timeout_ms, &call->diag);
+    TELL(call, "%s\n",
+         zn_creation_is_requested(call->o->data)
+             ? "the installation will be created as soon as all of its members are running"
+             : "this machine is set up, and any data that it had is unchanged");
+    return rc;
 }
 
 static int invite(struct invocation *call)

@@ -34,9 +34,11 @@
 #include "base/limits.h"
 #include "base/parse.h"
 #include "cluster/directory.h"
+#include "disk/files/creation.h"
 #include "log/backup/schedule.h"
 #include "mesh/peers/managed.h"
 #include "mesh/wire/status_fields.h"
+#include "os/address.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
@@ -60,7 +62,7 @@ struct server {
     zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
-    bool started_in_conflict; /* belongs to the log's callbacks */
+    bool started_in_conflict, awaited_set_up; /* belong to the log's callbacks */
 
     /* Shared by all threads. */
     atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
@@ -292,12 +294,26 @@ static void log_raft_event(struct server *s, const struct zmqnet_raft_event *eve
     log_event(s, level_of(event->kind), id, event->text);
 }
 
+/* A service manager would kill a replica that never finishes its start. */
+static void notify_of_set_up(struct server *s, enum zmqnet_raft_event_kind kind)
+{
+    struct zmqnet_raft_status log = {0};
+    if (kind == ZMQNET_RAFT_EVENT_WAITING)
+        zmqnet_raft_status_get(s->raft, &log, sizeof log);
+    if (log.awaits_set_up)
+        zn_notify("READY=1\nSTATUS=not set up: there is no data. Run `zmqnet status`");
+    else if (s->awaited_set_up)
+        zn_notify("STATUS=");
+    s->awaited_set_up = log.awaits_set_up;
+}
+
 static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct server *s = arg;
     if (event->kind == ZMQNET_RAFT_EVENT_RECOVERED && s->started_in_conflict)
         put_ready(s);
     if (!event->fatal) {
+        notify_of_set_up(s, event->kind);
         log_raft_event(s, event);
         return;
     }
@@ -327,6 +343,7 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
     struct zmqnet_raft_options options = {
         .data_dir = s->peers != NULL ? s->o->data : NULL,
         .program = "zmqnet-serve",
+        .create = s->o->create && s->peers != NULL,
         .replace = s->o->replace,
         .restore = s->o->restore,
         .restore_as_copy = s->o->restore_as_copy,
@@ -428,12 +445,22 @@ static void on_cluster_end(const struct zmqnet_diag *why, void *arg)
     request_stop(s, &problem);
 }
 
+static bool listens_for_others(const struct zn_options *o)
+{
+    struct zn_host_port at;
+    union zn_address found[ZN_ADDRESSES_MAX];
+    return o->listen != NULL && zn_host_port_read(o->listen, ZN_HOST_LISTEN, &at) == NULL &&
+           zn_address_find(at.host, 1, true, found) > 0 && !zn_address_is_loopback(found);
+}
+
 static int open_machine(struct server *s, const struct zmqnet_options *options,
                         struct zmqnet_diag *diag)
 {
     const struct zmqnet_cluster_options cluster = {
         .dir = s->o->data,
         .create = s->o->create,
+        .await_set_up = s->token->text[0] == '\0' &&
+                        (listens_for_others(s->o) || zn_creation_is_requested(s->o->data)),
         .join = s->token->text,
         .set_aside = s->o->set_aside,
         .advertise = s->o->advertise,
@@ -619,37 +646,55 @@ static int run(struct server *s, int signal_fd)
     return s->problem.exit;
 }
 
-/* A directory that already has a machine needs neither --create nor --join. */
+/* ./peers.json may be there for another purpose, so a creation uses it only if it has the name.
+ * --create with --listen is how a managed cluster starts, whatever the working directory has. */
+static bool is_of_peers_file(const struct zn_options *o)
+{
+    if (o->has_typed_peers || o->name == NULL || (o->create && o->listen != NULL))
+        return o->has_typed_peers;
+    zmqnet_peers *peers = NULL;
+    bool is_listed = zmqnet_peers_load(o->peers, &peers, NULL, 0, NULL) == 0 &&
+                     zmqnet_peers_find(peers, o->name) >= 0;
+    zmqnet_peers_free(&peers);
+    return is_listed;
+}
+
+/* A directory that already has a machine needs neither --create nor --join. Nor does a machine that
+ * `zmqnet cluster create` has prepared, or that listens for others and so awaits its set-up. */
 static bool is_managed(const struct zn_options *o, const struct zn_given_token *token)
 {
     struct zmqnet_diag diag;
-    const char *option = o->create ? "create" : "join";
-    bool is_asked = o->create || token->text[0] != '\0';
+    bool is_requested = o->data != NULL && zn_creation_is_requested(o->data);
+    bool creates = (o->create || is_requested) && !is_of_peers_file(o);
+    bool is_asked = creates || token->text[0] != '\0';
     if (!is_asked && token->absence[0] != '\0' && o->data != NULL && !o->has_typed_peers &&
         zn_machine_check_without_token(o->data, token->absence, &diag) != 0)
         zn_command_fail(o, ZN_PROBLEM_CONFIG, "", "%s", diag.text);
     if (is_asked && o->data == NULL)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
-                        "--%s needs a directory, in which the machine keeps its key", option);
+                        "--%s needs a directory, in which the machine keeps its key",
+                        creates ? "create" : "join");
     if (is_asked && o->has_typed_peers)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "leave out one of the two",
-                        "--%s is for a managed cluster, which has no peers file", option);
+                        "--join is for a managed cluster, which has no peers file");
     bool has_machine =
         o->data != NULL && access(zn_path_in(o->data, ZN_MACHINE_FILE).text, F_OK) == 0;
     if (has_machine && o->has_typed_peers)
         zn_command_fail(o, ZN_PROBLEM_CONFIG,
                         "leave out the peers file, or restore a backup in another directory",
                         "%s belongs to a managed cluster", o->data);
-    if (!is_asked && !has_machine && o->data != NULL && !o->has_typed_peers &&
-        access(o->peers, F_OK) != 0)
+    if (is_asked || has_machine)
+        return true;
+    bool lacks_peers = o->data != NULL && !o->has_typed_peers && access(o->peers, F_OK) != 0;
+    if (lacks_peers && !listens_for_others(o))
         zn_command_fail(o, ZN_PROBLEM_CONFIG,
                         "add --create to start a new cluster, set ZMQNET_JOIN to a token, or name "
                         "a peers file with -p",
                         "%s belongs to no cluster, and there is no %s", o->data, o->peers);
-    if (!is_asked && !has_machine && (o->advertise != NULL || o->set_aside))
+    if (!lacks_peers && (o->advertise != NULL || o->set_aside))
         zn_command_fail(o, ZN_PROBLEM_USAGE, "add --create or --join",
                         "--advertise and --set-aside apply only to a managed cluster");
-    return is_asked || has_machine;
+    return lacks_peers;
 }
 
 /* Each HTTP connection has a thread. glibc would spread them over eight arenas for each core of the

@@ -230,8 +230,10 @@ static void exec_replica(const struct up *u, struct child *c, const int out[2], 
         args[n++] = "--quiet";
     if (o->no_color)
         args[n++] = "--no-color";
-    if (c->data[0] != '\0')
+    if (c->data[0] != '\0') {
         args[n++] = c->data;
+        args[n++] = "--create";
+    }
     if (c->http[0] != '\0')
         args[n++] = c->http;
     if (o->http_token != NULL) {

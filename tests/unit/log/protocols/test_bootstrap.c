@@ -544,6 +544,93 @@ SHARDED(a_coordinator_without_its_disk_learns_of_its_own_commit)
     assert_true(is_bootstrapped() && log_at(ALPHA) == log_id && all[ALPHA].b.durable.has_run);
 }
 
+static void take_stances(enum zn_stance of_most, int other, enum zn_stance of_other)
+{
+    for (int i = 0; i < N; i++) {
+        start_empty(i);
+        all[i].b.stance = i == other ? of_other : of_most;
+    }
+    run_a_while();
+}
+
+static void assert_all_wait(void)
+{
+    for (int i = ALPHA; i <= CHARLIE; i++) {
+        assert_true(all[i].b.is_not_set_up && vote_at(i) == 0);
+        assert_blocked(i, ZN_BLOCKED_NOT_SET_UP, ZN_NO_SLOT);
+    }
+}
+
+BOTH(a_request_at_any_participant_starts_the_log)
+{
+    for (int i = ALPHA; i <= CHARLIE; i++) {
+        take_stances(ZN_STANCE_OBJECTS, i, ZN_STANCE_PASSIVE);
+        assert_all_wait();
+        all[i].b.stance = ZN_STANCE_REQUESTED;
+        run_a_while();
+        assert_true(is_bootstrapped() && !all[ALPHA].b.is_not_set_up);
+    }
+}
+
+BOTH(a_willing_participant_suffices_unless_one_objects)
+{
+    take_stances(ZN_STANCE_PASSIVE, ALPHA, ZN_STANCE_PASSIVE);
+    assert_all_wait();
+    take_stances(ZN_STANCE_WILLING, CHARLIE, ZN_STANCE_OBJECTS);
+    assert_all_wait();
+    take_stances(ZN_STANCE_PASSIVE, CHARLIE, ZN_STANCE_WILLING);
+    assert_true(is_bootstrapped());
+}
+
+PLAIN(a_request_at_a_replica_without_a_role_counts_for_nothing)
+{
+    take_stances(ZN_STANCE_PASSIVE, DELTA, ZN_STANCE_REQUESTED);
+    assert_all_wait();
+}
+
+BOTH(a_request_ends_with_the_replica_that_has_it)
+{
+    take_stances(ZN_STANCE_PASSIVE, ALPHA, ZN_STANCE_PASSIVE);
+    all[CHARLIE].is_down = true;
+    all[BRAVO].b.stance = ZN_STANCE_REQUESTED;
+    run_a_while();
+    restart(BRAVO);
+    all[BRAVO].b.stance = ZN_STANCE_PASSIVE;
+    run_a_while();
+    all[CHARLIE].is_down = false;
+    run_a_while();
+    assert_all_wait();
+}
+
+PLAIN(an_objection_holds_against_a_coordinator_that_ignores_it)
+{
+    take_stances(ZN_STANCE_WILLING, BRAVO, ZN_STANCE_OBJECTS);
+    struct replica *bravo = &all[BRAVO];
+    struct zn_bootstrap_report asks =
+        zn_bootstrap_report_for(&all[ALPHA].b, &all[ALPHA].roster, BRAVO);
+    asks.asked_attempt = LOG;
+    asks.asked_storage_id = bravo->b.options.storage_id;
+    asks.asked_version = 1;
+    zn_bootstrap_receive(&bravo->b, &bravo->roster, ALPHA, &asks, now_us);
+    assert_false(zn_bootstrap_has_voted(&bravo->b));
+    bravo->b.stance = ZN_STANCE_PASSIVE;
+    zn_bootstrap_receive(&bravo->b, &bravo->roster, ALPHA, &asks, now_us);
+    assert_true(zn_bootstrap_has_voted(&bravo->b));
+}
+
+PLAIN(a_replica_whose_peers_have_the_log_awaits_no_request)
+{
+    start_with_log(ALPHA, LOG, BACKUP);
+    start_restore(BRAVO, BACKUP);
+    start_empty(CHARLIE);
+    all[BRAVO].b.stance = ZN_STANCE_OBJECTS;
+    all[CHARLIE].b.stance = ZN_STANCE_PASSIVE;
+    zn_bootstrap_step(&all[CHARLIE].b, &all[CHARLIE].roster, now_us);
+    assert_false(all[CHARLIE].b.is_not_set_up); /* its peers have had no time to report */
+    run_a_while();
+    assert_false(all[BRAVO].b.is_not_set_up || all[CHARLIE].b.is_not_set_up);
+}
+
 SHARDED(hearsay_of_a_sharded_log_prevents_another_bootstrap)
 {
     start_as(DELTA, (struct zn_bootstrap_record){.log_exists = true},
