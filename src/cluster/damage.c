@@ -138,16 +138,10 @@ int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 void zn_damage_note_logs(struct zn_cluster *cluster)
 {
     struct zn_machine_state *state = &cluster->state;
-    struct zmqnet_diag unread;
-    const bool knew_any = knows_logs(&state->catalog);
-    bool has_changed = false;
+    if (!knows_logs(&state->catalog))
+        state->wal_id = cluster->open_wal_id;
     ZN_EACH_LOG (row, &state->catalog) {
-        if (!row->open || row->is_known || state->awaits_set_up)
-            continue;
-        has_changed = row->is_known = true;
-        if (!knew_any)
-            state->wal_id = cluster->open_wal_id;
+        cluster->is_stored &= row->is_known || !row->open;
+        row->is_known |= row->open != nullptr;
     }
-    if (has_changed)
-        (void)zn_cluster_commit(cluster, &unread);
 }

@@ -187,7 +187,7 @@ void zn_cluster_apply_suspension(struct zn_cluster *cluster)
     const struct zn_life_traits *traits = zn_life_traits(cluster->shown.life);
     struct zn_logs *logs = zn_logs_of(cluster->node);
     enum zn_suspension suspension = traits->takes_calls ? ZN_SUSPEND_NOTHING : ZN_SUSPEND_CALLS;
-    zn_node_suspend(cluster->node, !traits->takes_calls);
+    zn_node_suspend(cluster->node, !traits->handles);
     if (logs)
         zn_logs_suspend(logs, traits->votes ? suspension : ZN_SUSPEND_VOTING);
 }
@@ -198,6 +198,7 @@ static void show_life(struct zn_cluster *cluster, void *)
     const struct zn_life_traits *before = zn_life_traits(cluster->shown.life);
     const struct zn_life_traits *after = zn_life_traits(cluster->life);
     cluster->shown.life = cluster->life;
+    zn_node_suspend(cluster->node, !after->handles);
     if (before->takes_calls != after->takes_calls || before->votes != after->votes)
         zn_cluster_apply_suspension(cluster);
 }

@@ -11,6 +11,7 @@
  *   thread.c      the thread: takes requests, and does what is due
  *   join.c        presents a token to another cluster
  *   recover.c     continues with this machine alone
+ *   creation.c    sets a machine up, by itself or on request
  *   changes.c     commits or forwards edits, takes second steps, and rotates the key
  *   sync.c        asks the other machines for documents and reports, and finds their addresses
  *   system_log.c  the log that orders the versions of the document
@@ -101,6 +102,7 @@ struct zn_cluster {
     bool has_stand_in_logs; /* `log_dir` is ZN_STAND_IN_DIR */
     char given_name[ZN_NAME_MAX + 1];
     char advertised[ZN_ENDPOINT_MAX + 1]; /* the option, with a port after the open; or "" */
+    bool creates;                         /* the option `create` */
     bool is_reachable;                    /* it listens on the network */
     /* Constant after the start. The document of a machine that is not reachable cannot change. Such
      * a machine has this log only if the program has none, so most services never pay for it. */
@@ -198,8 +200,8 @@ enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *di
 /* Sets aside the files that would keep a log from starting, and notes the lost logs. Call it before
  * any log is opened. Returns 0, or the code of `diag`. */
 int zn_damage_set_aside(struct zn_cluster *cluster, struct zmqnet_diag *diag);
-/* Stores that the catalog's open logs are known, so that a later start notices their loss. If the
- * write fails, the thread repeats it. */
+/* Marks the catalog's open logs as known, so that a later start notices their loss. The caller
+ * stores the state. */
 void zn_damage_note_logs(struct zn_cluster *cluster);
 
 /* ---- system_log.c ---- */
@@ -255,6 +257,18 @@ void zn_changes_edit(struct zn_cluster *cluster, const json_t *request, bool was
 void zn_changes_rotate(struct zn_cluster *cluster, const json_t *request, struct zn_answer *answer);
 /* Takes a second step, or continues a rotation. Returns whether either is still open. */
 bool zn_changes_continue(struct zn_cluster *cluster);
+
+/* ---- creation.c ---- */
+
+#define ZN_NOT_SET_UP_TEXT                                                                         \
+    "the machine is not set up. If it has had data, mount its disk, and restart it. Otherwise "    \
+    "use `create` for a new installation, `join` with a token, or `recover` with a backup"
+
+/* Uses a stored request, and sets the machine up unless its logs wait. Call it just before the node
+ * runs, when the local socket exists, so that no request is missed (disk/files/creation.h). */
+void zn_creation_begin(struct zn_cluster *cluster);
+/* Serves zmqnet_cluster_create(). The caller settles the life. */
+void zn_creation_serve(struct zn_cluster *cluster, struct zn_answer *answer);
 
 /* ---- recover.c ---- */
 

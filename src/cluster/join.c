@@ -10,6 +10,7 @@
 #include "cluster/internal.h"
 #include "log/calls/reads.h"
 #include "log/group/group.h"
+#include "log/host/log.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/socket.h"
@@ -106,7 +107,7 @@ static void start_reads(struct zn_cluster *cluster, void *arg)
     struct inventory *inventory = arg;
     inventory->n = 0;
     ZN_EACH_LOG (row, &cluster->state.catalog) {
-        if (!row->open)
+        if (!row->open || (!row->open->actor->is_detached && zn_log_awaits_creation(row->open)))
             continue;
         struct contents *contents = &inventory->logs[inventory->n++];
         *contents = (struct contents){.raft = row->open, .waiter = ZN_WAITER_INITIALIZER};

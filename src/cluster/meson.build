@@ -2,6 +2,7 @@
 # src/meson.build explains the tags.
 sources = {
   'changes.c': ['cold'],
+  'creation.c': ['cold'],
   'damage.c': ['cold'],
   'directory.c': ['cold'],
   'install.c': ['cold'],

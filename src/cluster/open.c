@@ -52,6 +52,7 @@ static struct zn_opening_plan plan_opening(struct zn_cluster *cluster, const cha
         .was_replaced = has_used_a_token(state) || document->lineage.epochs_n > 1,
         .has_role = self >= 0 && zn_document_role(document, (size_t)self) != ZMQNET_ROLE_NONE,
         .is_listed = zn_listed_logs_find(&document->logs, log) >= 0,
+        .is_requested = cluster->creates,
     });
 }
 
@@ -59,8 +60,6 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_l
                        struct zmqnet_diag *diag)
 {
     struct zn_cluster *cluster = arg;
-    *past = ZN_PAST_UNKNOWN;
-    options->create = true;
     const char *name = options->name ? options->name : "";
     const struct zn_path expected = zn_path_in(cluster->dir, ZN_MACHINE_LOGS);
     char given[PATH_MAX];
@@ -84,7 +83,13 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_l
             "has recovered, or has lost data. To return to a backup, run: zmqnet cluster recover");
         options->restore = NULL;
     }
-    options->replace |= plan.start == ZN_START_NEVER;
+    switch (plan.start) {
+    case ZN_START_NEVER: options->replace = true; break;
+    case ZN_START_ON_REQUEST: *past = ZN_PAST_EXISTED; break;
+    case ZN_START_AS_FIRST: *past = ZN_PAST_UNKNOWN; break;
+    case ZN_START_AS_ADDED: *past = ZN_PAST_ADDED; break;
+    case ZN_START_NOW: options->create = true; break;
+    }
     if (plan.restore == ZN_RESTORE_RECOVERY) {
         options->restore = cluster->recovery_dir.text;
         options->replace = false;
@@ -98,16 +103,16 @@ static int prepare_start(void *arg)
     struct zn_cluster *cluster = arg;
     struct zmqnet_diag diag = {0};
     int rc = zn_inventory_add_open_logs(cluster, &diag);
-    if (rc == 0) {
-        zn_damage_note_logs(cluster);
-        cluster->shown.catalog = cluster->state.catalog;
-    }
     /* The operations need a local socket, and only a log has one. */
     if (rc == 0 && !cluster->system_log && !zn_logs_of(cluster->node))
         rc = zn_system_log_open(cluster, &diag);
-    if (rc != 0)
+    if (rc != 0) {
         zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.disk_error", "%s", diag.text);
-    return rc;
+        return rc;
+    }
+    zn_creation_begin(cluster);
+    cluster->shown.catalog = cluster->state.catalog;
+    return 0;
 }
 
 static void begin(void *arg)
@@ -216,6 +221,8 @@ static int read_options(struct opening *o)
     cluster->recovery_dir = zn_path_in(cluster->dir, ZN_RECOVERY_DIR);
     cluster->on_end = options->on_end;
     cluster->arg = options->arg;
+    cluster->creates = options->create;
+    o->options.await_set_up |= zn_creation_is_requested(cluster->dir);
     cluster->first_join.sets_aside = options->set_aside;
     if (options->join && options->join[0]) {
         cluster->first_join.token = malloc(sizeof *cluster->first_join.token);
@@ -361,6 +368,7 @@ static int begin_state(struct opening *o)
     memcpy(self.keys.bytes[0], state->keys->public_key, ZN_KEY_BYTES);
     zn_edit_create(&state->document, &self, zn_rand_incarnation(), zn_rand_incarnation());
     state->standing = ZN_JOINED;
+    state->awaits_set_up = !cluster->creates && found == ZN_FOUND_NO_LOG;
     return 0;
 }
 

@@ -104,7 +104,9 @@ static const char *find_unreadiness(struct zn_cluster *cluster)
     const enum zn_life life = cluster->shown.life;
     if (life == ZN_LIFE_FENCED)
         return "the machine no longer belongs to its cluster";
-    if (life != ZN_LIFE_MEMBER && life != ZN_LIFE_RESTORING && life != ZN_LIFE_NOT_SET_UP)
+    if (life == ZN_LIFE_NOT_SET_UP)
+        return ZN_NOT_SET_UP_TEXT;
+    if (life != ZN_LIFE_MEMBER && life != ZN_LIFE_RESTORING)
         return STILL_CHANGING;
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     enum zmqnet_role role =
@@ -171,8 +173,8 @@ static void enqueue(struct zn_cluster *cluster, const struct zn_manager_message 
 static bool serve_local(struct zn_cluster *cluster, const struct zn_manager_message *m,
                         json_t *request, const char *op)
 {
-    static const char *const ops[] = {"invite", "join",   "remove",  "meet", "rotate",
-                                      "grant",  "revoke", "recover", NULL};
+    static const char *const ops[] = {"invite", "join",   "remove",  "meet",   "rotate",
+                                      "grant",  "revoke", "recover", "create", NULL};
     if (strcmp(op, "wait") == 0) {
         const char *why = find_unreadiness(cluster);
         const char *unfit = why && why != STILL_CHANGING ? find_unfit_release(cluster) : NULL;

@@ -178,6 +178,10 @@ static void serve(struct zn_cluster *cluster, const struct zn_cluster_request *r
         serve_join(cluster, json, answer);
     } else if (cluster->life == ZN_LIFE_APPLYING || cluster->life == ZN_LIFE_FENCED) {
         serve_at_outsider(cluster, json, answer);
+    } else if (is_op(json, "create")) {
+        zn_creation_serve(cluster, answer);
+    } else if (cluster->life == ZN_LIFE_NOT_SET_UP && !json_object_get(json, "backup")) {
+        refuse(answer, ZMQNET_ESTATE, ZN_NOT_SET_UP_TEXT);
     } else if (is_op(json, "recover")) {
         zn_recover(cluster, json_string_value(json_object_get(json, "backup")), deadline_of(json),
                    answer);

@@ -54,7 +54,6 @@ struct sim_host;
     X(NO_UNLISTED_EXIT, GIVES_UP, IF_VIOLATED, 0, "no exit because the host is not listed")        \
     X(NO_DIVERGENCE, FALSE_ALARM, IF_VIOLATED, 0, "no alarm about a divergence")                   \
     X(NO_CONFLICT, FALSE_ALARM, ALWAYS, 0, "no report of an unrelated log")                        \
-    X(SERVICES, CLUSTER, IF_VIOLATED, 0, "a joiner with the same services is not refused")         \
     X(FILES, DURABILITY, IF_VIOLATED, 0, "no file is missing, damaged or quarantined")             \
     X(HISTORY, LINEARIZABLE, IF_VIOLATED, 0, "each state is a prefix of the history")              \
     X(INVARIANTS, RAFT, IF_VIOLATED, 0, "the invariants hold")                                     \
@@ -109,7 +108,6 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
     X(NO_DELETION, EVENT, "a fault may prevent a deletion", SIM_OFF(INCOMING))                     \
     X(KILL, EVENT, "a recipe or a second SIGTERM kills a process", SIM_OFF(CLEAN_STOP))            \
     X(RESTART, EVENT, "a process starts or stops", SIM_OFF_CALM | SIM_OFF(COSTS))                  \
-    X(CLOSING, EVENT, "a machine closes one log after the other", SIM_OFF(SERVICES))               \
     X(RECIPE, EVENT, "the operator follows a recipe", SIM_OFF_RECIPE | SIM_OFF(CLEAN_STOP))        \
     X(DEPLOY, EVENT, "the operator restarts the replicas in turn", SIM_OFF_RECIPE)                 \
     X(BURST, EVENT, "a burst of large transactions drains", SIM_OFF_CALM)                          \

@@ -266,7 +266,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(LOSE_DISK, "lose-disk", OPERATOR, 0)                                                         \
     /* The target also loses a file (amount=2), the newest WAL segment (amount=3), or the */       \
     /* subdirectory of the omitted log (amount=4). For a managed cluster, see enum sim_closure. */ \
-    X(OMIT_LOG, "omit-log", OPERATOR, 4)                                                           \
+    X(OMIT_LOG, "omit-log", OPERATOR, 5)                                                           \
     /* In a managed cluster, `amount` is an enum sim_revert. */                                    \
     X(STALE_DISK, "stale-disk", OPERATOR, 4)                                                       \
     /* All machines get old images back, of which the target's is the latest. With */              \

@@ -249,6 +249,28 @@ with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
     passes(mesh, program)
 
 
+def test_the_last_copy_of_a_closed_service_is_not_lost_silently(mesh):
+    program = """
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert rota.call(Rota.next) == 1
+alpha = zmqnet.open(Shop, **place("alpha"))
+others = [zmqnet.open(Shop, join=alpha.cluster.invite(), **place(n)) for n in ("bravo", "charlie")]
+for other in others:
+    other.cluster.wait()
+alpha.close()
+with raises(zmqnet.Error, match='alpha .* the log "Rota"'):
+    others[0].cluster.remove("alpha")
+others[0].cluster.remove("alpha", stolen=True)
+for other in others:
+    other.close()
+(shop, rota), _ = [zmqnet.open_all(Shop, Rota, wait=False, **place(n)) for n in ("bravo", "charlie")]
+until(lambda: "not_set_up" in [problem.code for problem in rota.health().problems])
+shop.cluster.create()
+assert rota.call(Rota.next) == 1
+"""
+    passes(mesh, program)
+
+
 def test_a_service_that_was_added_after_the_loss_starts_empty(mesh):
     program = """
 with zmqnet.open(Shop, **place("alpha")) as shop:

@@ -50,15 +50,15 @@ struct zn_opening_plan zn_catalog_plan_opening(struct zn_opening_facts facts)
         return (struct zn_opening_plan){ZN_RESTORE_NOTHING, ZN_START_NEVER};
     if (facts.life == ZN_LIFE_RESTORING && facts.has_backup)
         return (struct zn_opening_plan){ZN_RESTORE_RECOVERY, ZN_START_NOW};
-    /* A log of its own would compete with the log of the cluster. */
-    if (facts.life == ZN_LIFE_APPLYING || facts.life == ZN_LIFE_CATCHING_UP)
-        return (struct zn_opening_plan){ZN_RESTORE_NOTHING, ZN_START_ON_REQUEST};
 
     struct zn_opening_plan plan = {ZN_RESTORE_AS_GIVEN, ZN_START_AS_ADDED};
+    /* A restored log would compete with the log of the cluster. */
+    if (facts.life == ZN_LIFE_APPLYING || facts.life == ZN_LIFE_CATCHING_UP)
+        plan.restore = ZN_RESTORE_NOTHING;
     /* The option was meant for the data that has since been set aside. */
     if (facts.was_replaced && (facts.data == ZN_DATA_STORED || !facts.has_role))
         plan.restore = ZN_RESTORE_NOTHING;
-    if (facts.is_listed)
+    if (facts.is_listed || facts.life == ZN_LIFE_APPLYING) /* which has no document yet */
         plan.start = ZN_START_ON_REQUEST;
     else if (facts.is_requested || facts.life == ZN_LIFE_RESTORING)
         plan.start = ZN_START_NOW;

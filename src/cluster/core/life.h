@@ -27,9 +27,10 @@ constexpr int ZN_LIVES_N = ZN_LIFE_ENDED + 1;
 struct zn_life_traits {
     /* UNMANAGED means that the program continues to see the state of the previous life. */
     enum zmqnet_cluster_state shown;
-    bool takes_calls;
-    bool votes;    /* its logs listen to the other machines */
-    unsigned next; /* a bit for each life that may follow */
+    bool takes_calls; /* its logs decide for themselves whether they can serve a call */
+    bool handles;     /* the program's handlers get the messages of the mesh */
+    bool votes;       /* its logs listen to the other machines */
+    unsigned next;    /* a bit for each life that may follow */
 };
 
 [[nodiscard]] const struct zn_life_traits *zn_life_traits(enum zn_life life);

@@ -344,3 +344,13 @@ void sim_managed_readdress_all(bool exchanges)
         if (!client->is_replica && client->listing.listed && !sim_world.plan->dns)
             sim_managed_grant(client);
 }
+
+/* The members leave last, because the removal of any machine needs two of them. */
+void sim_managed_shrink_to(const struct sim_host *host)
+{
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed && other->listing.role != ZMQNET_ROLE_MEMBER)
+            sim_managed_remove(other, SIM_REMOVAL_ALIVE);
+    while (sim_fleet_count_machines() > 1)
+        sim_managed_remove(sim_fleet_any(host), SIM_REMOVAL_ALIVE);
+}

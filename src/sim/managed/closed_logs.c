@@ -91,8 +91,7 @@ static void join_without_log(struct sim_host *host)
     struct sim_site *site = sim_site_of(host);
     sim_managed_wipe(host);
     if (!sim_one_in(4)) {
-        site->creates = true;
-        sim_service_start(host);
+        sim_managed_start_new(host);
         await_machine(host);
         deploy(host, true);
         site->has_closed_data = true;
@@ -115,6 +114,21 @@ static void try_removal(struct sim_host *host)
     sim_managed_settle();
     struct sim_operation removal = {.kind = SIM_OPERATION_REMOVE, .name = host->name};
     expect_refusal(&removal, sim_fleet_any(nullptr), ZMQNET_ESTATE, "a removal");
+    sim_nemesis_resume();
+}
+
+static void try_removal_of_last_copy(struct sim_host *host)
+{
+    sim_managed_shrink_to(host);
+    deploy(host, true);
+    while (sim_fleet_count_machines() < 3)
+        join_without_log(sim_managed_outsider(host));
+    sim_nemesis_suspend();
+    sim_managed_settle();
+    sim_service_kill(host);
+    struct sim_operation removal = {.kind = SIM_OPERATION_REMOVE, .name = host->name};
+    expect_refusal(&removal, sim_fleet_any(host), ZMQNET_ESTATE, "a removal");
+    sim_service_start(host);
     sim_nemesis_resume();
 }
 
@@ -193,6 +207,14 @@ static void restore_new_service(struct sim_host *source)
     }
     site->restore = SIM_COPIED_BACKUP;
     deploy(host, false);
+    /* The option alone restores nothing, and a restart cancels the request. */
+    struct sim_operation creation = {.kind = SIM_OPERATION_CREATE};
+    struct sim_operation wait = {.kind = SIM_OPERATION_WAIT};
+    const uint64_t since_us = sim_now_us();
+    for (sim_operation_finish(&creation, host); sim_operation_try(&wait, host) != 0;) {
+        sim_operation_back_off(&wait, since_us);
+        sim_operation_finish(&creation, host);
+    }
     sim_managed_await_calls(host);
     const uint64_t lost_n = sim_ledger_count_lost(floor, site->appends[SECOND].link);
     if (lost_n > 0)
@@ -211,6 +233,7 @@ void sim_managed_close_log(struct sim_host *host, enum sim_closure how)
     case SIM_CLOSURE_BEFORE_RECOVERY: recover_after_removal(host); break;
     case SIM_CLOSURE_IN_RECOVERY: close_in_recovery(host); break;
     case SIM_CLOSURE_BEFORE_RESTORE: restore_new_service(host); break;
+    case SIM_CLOSURE_OF_LAST_COPY: try_removal_of_last_copy(host); break;
     }
     open_everywhere();
 }

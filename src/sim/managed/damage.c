@@ -244,19 +244,19 @@ static void damage_minority(struct sim_host *host)
         check_vote(host);
 }
 
-void sim_managed_lose_disk(struct sim_host *host, bool may_create)
+void sim_managed_lose_disk(struct sim_host *host)
 {
     struct sim_site *site = sim_site_of(host);
     sim_managed_grow_to(3);
     sim_service_kill(host);
-    if (!may_create && sim_fleet_has_log() && sim_host_has_state(host) && sim_one_in(3)) {
+    if (sim_fleet_has_log() && sim_host_has_state(host) && sim_one_in(3)) {
         /* Its logs have other members, which must keep it from creating a cluster. */
         sim_note(SIM_STORY, host->name, "loses " ZN_MACHINE_FILE " and its copy");
         for (size_t i = 0; i < SIM_COUNT(own_files); i++)
             unlink_durably(find(host, SIM_MACHINE_DIR), own_files[i]);
     } else {
         sim_deploy_empty_disk(host);
-        site->creates &= may_create;
+        site->creates = false; /* no recipe for production leaves that option set */
     }
     sim_managed_unlist(host);
     site->is_joining = true; /* if it still has its token, which it has used */
@@ -273,20 +273,10 @@ void sim_managed_lose_disk(struct sim_host *host, bool may_create)
 
 /* ---- half or more of the voters ---- */
 
-/* The members leave last, because the removal of any machine needs two of them. */
-static void shrink_to(const struct sim_host *host)
-{
-    SIM_EACH_REPLICA (other)
-        if (other->listing.listed && other->listing.role != ZMQNET_ROLE_MEMBER)
-            sim_managed_remove(other, SIM_REMOVAL_ALIVE);
-    while (sim_fleet_count_machines() > 1)
-        sim_managed_remove(sim_fleet_any(host), SIM_REMOVAL_ALIVE);
-}
-
 /* Only after a clean stop can a machine tell a corrupt end of its WAL from a torn write. */
 static void damage_alone(struct sim_host *host)
 {
-    shrink_to(host);
+    sim_managed_shrink_to(host);
     const struct sim_backup backup = sim_managed_back_up(host, true);
     if (sim_one_in(2)) {
         sim_service_kill(host);
@@ -319,7 +309,7 @@ static void damage_alone(struct sim_host *host)
  * intact". Here that is everything before one record in the middle of the WAL. */
 static void damage_without_backup(struct sim_host *host)
 {
-    shrink_to(host);
+    sim_managed_shrink_to(host);
     sim_managed_await_calm();
     uint64_t intact = sim_ledger_floor(sim_fleet.log_id);
     sim_managed_await_calls(host);

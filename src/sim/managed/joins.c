@@ -98,9 +98,7 @@ static void take_refusal(const struct sim_host *host, const struct invitation *i
 {
     bool may_have_expired = refusal->code == ZMQNET_ESECURITY &&
                             expiry_of(invitation, invitation->asked_us) != SIM_EXPIRY_NONE;
-    bool may_lack_service = refusal->code == ZMQNET_ECONFIG &&
-                            sim_is_excused(SIM_CLAUSE_SERVICES, nullptr, invitation->asked_us);
-    if (!may_have_expired && !may_lack_service)
+    if (!may_have_expired)
         SIM_FAIL(CLUSTER, host, "a valid token is refused with %s: %s",
                  zmqnet_error_name(refusal->code), refusal->text);
     struct sim_operation op = {.kind = SIM_OPERATION_REMOVE, .name = host->name};
@@ -200,8 +198,7 @@ static void finish_join(struct sim_host *host, enum zmqnet_role role)
 
 static void start_alone(struct sim_host *host)
 {
-    sim_site_of(host)->creates = true;
-    sim_service_start(host);
+    sim_managed_start_new(host);
     sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_WAIT}, host);
 }
 

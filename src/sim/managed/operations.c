@@ -93,6 +93,7 @@ static int run(struct sim_operation *op)
     const char *dir = SIM_MACHINE_DIR;
     struct zmqnet_diag *diag = &op->diag;
     switch (op->kind) {
+    case SIM_OPERATION_CREATE: return zmqnet_cluster_create(dir, TIMEOUT_MS, diag);
     case SIM_OPERATION_INVITE:
         return zmqnet_cluster_invite(dir, op->name, op->token, TIMEOUT_MS, diag);
     case SIM_OPERATION_JOIN:

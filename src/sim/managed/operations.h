@@ -9,6 +9,7 @@
 #include "sim/managed/fleet.h"
 
 #define SIM_OPERATIONS(X)                                                                          \
+    X(CREATE, "create")                                                                            \
     X(INVITE, "invite")                                                                            \
     X(JOIN, "join")                                                                                \
     X(WAIT, "wait")                                                                                \

@@ -207,13 +207,30 @@ void sim_managed_wipe(struct sim_host *host)
     *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};
 }
 
+void sim_managed_start_new(struct sim_host *host)
+{
+    struct sim_site *site = sim_site_of(host);
+    struct sim_operation creation = {.kind = SIM_OPERATION_CREATE};
+    const uint64_t since_us = sim_now_us();
+    site->creates = !sim_fleet_has_log() || sim_one_in(3);
+    const bool creates_later = !site->creates && sim_one_in(2);
+    if (!site->creates && !creates_later)
+        sim_operation_finish(&creation, host);
+    sim_service_start(host);
+    if (!creates_later)
+        return;
+    sim_sleep(sim_random_below(3 * ZN_SECOND));
+    if (site->polled_us > since_us && site->state != ZMQNET_CLUSTER_NOT_SET_UP)
+        SIM_FAIL(ONE_LOG, host, "is set up, although nobody has created its logs");
+    sim_operation_finish(&creation, host);
+}
+
 void sim_managed_start_outsider(struct sim_host *host, bool omits_log)
 {
     sim_managed_wipe(host);
     host->omits_log = omits_log;
-    sim_site_of(host)->creates = true;
     sim_site_of(host)->makes_calls = true;
-    sim_service_start(host);
+    sim_managed_start_new(host);
     sim_managed_await_calls(host);
 }
 

@@ -28,6 +28,8 @@ void sim_managed_await_fence(struct sim_host *host);
 void sim_managed_leave_foreign_file(const struct sim_host *host);
 /* Stops the host, and gives it an empty disk. */
 void sim_managed_wipe(struct sim_host *host);
+/* Starts a machine with an empty disk, and creates a cluster there in one of three ways. */
+void sim_managed_start_new(struct sim_host *host);
 /* Wipes a machine outside of the cluster, and waits until it serves in a cluster of its own. */
 void sim_managed_start_outsider(struct sim_host *host, bool omits_log);
 /* Copies a file to SIM_COPIED_BACKUP at `to`, where no fault and no wipe affects it. */

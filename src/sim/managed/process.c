@@ -15,7 +15,6 @@
 
 #define LISTEN "0.0.0.0"
 #define GRACE_MS 1000
-#define CLOSING_US (10 * ZN_SECOND)
 #define POLL_US (200 * ZN_MS)
 
 /* ---- what the library reports ---- */
@@ -116,15 +115,14 @@ static struct zmqnet_raft_options log_options(struct sim_host_log *log)
     return options;
 }
 
-/* Like most users, the operator gives the service no name. A service creates a cluster by default,
- * so the operator forbids that at a machine that is meant neither to create nor to join. */
+/* Like most users, the operator gives the service no name. */
 static int open_service(struct sim_host *host, const struct zmqnet_options *options,
                         struct zmqnet_diag *diag)
 {
     const struct sim_site *site = sim_site_of(host);
     sim_set_variable("ZMQNET_LISTEN", LISTEN);
     sim_set_variable("ZMQNET_JOIN", *site->token ? site->token : NULL);
-    sim_set_variable("ZMQNET_CREATE", site->creates || *site->token ? NULL : "0");
+    sim_set_variable("ZMQNET_CREATE", site->creates ? "1" : NULL);
     sim_set_variable("ZMQNET_SET_ASIDE", site->sets_aside ? "1" : NULL);
     sim_set_variable("ZMQNET_ADVERTISE", sim_world.plan->dns ? host->name : NULL);
     return sim_product_open(host, options, log_options(&host->logs[0]), diag);
@@ -138,6 +136,7 @@ static int open_node(struct sim_host *host, struct zmqnet_options options, struc
     const struct zmqnet_cluster_options cluster = {
         .dir = SIM_MACHINE_DIR,
         .create = site->creates,
+        .await_set_up = sim_fleet_has_log(),
         .join = *token ? token : NULL,
         .set_aside = site->sets_aside,
         .advertise = sim_world.plan->dns ? host->name : NULL,
@@ -241,10 +240,7 @@ void *sim_managed_host_main(void *arg)
     sim_product_drain(host);
     if (rc == 0 && !host->now.service && sim_one_in(2))
         zmqnet_stop(host->now.node, sim_one_in(2) ? 0 : GRACE_MS);
-    if (host->is_replica && host->listing.listed)
-        sim_excuse(SIM_REASON_CLOSING, host, sim_now_us() + CLOSING_US);
     sim_product_close(host);
-    sim_excuse_end(SIM_REASON_CLOSING, host);
     sim_service_check_leaks();
     return NULL;
 }

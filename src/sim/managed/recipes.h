@@ -63,6 +63,7 @@ enum sim_closure {
     SIM_CLOSURE_BEFORE_RECOVERY, /* during the removal of a dead machine, before a recovery */
     SIM_CLOSURE_IN_RECOVERY,
     SIM_CLOSURE_BEFORE_RESTORE, /* the log is new at its machine, and starts from a backup */
+    SIM_CLOSURE_OF_LAST_COPY,   /* whose machine is down, so that its removal must be refused */
 };
 
 /* ---- joins.c ---- */
@@ -89,6 +90,8 @@ void sim_managed_try_void_token(struct sim_host *host, const char *token, const 
 /* Asks for a change that the cluster must refuse. */
 void sim_managed_make_mistake(void);
 void sim_managed_remove(struct sim_host *host, enum sim_removal how);
+/* Removes all other machines. */
+void sim_managed_shrink_to(const struct sim_host *host);
 void sim_managed_rotate(struct sim_host *host, bool has_absentee);
 /* All machines rotate at once, so their edits compete. */
 void sim_managed_rotate_all(void);
@@ -113,8 +116,8 @@ void sim_managed_corrupt(struct sim_host *host, bool is_one_bit, unsigned n);
 /* Destroys files without which a log cannot start. */
 void sim_managed_damage(struct sim_host *host, enum sim_damage how);
 /* The machine boots with an empty disk, or without both files that have its key. It must serve
- * nothing, and is removed. If `may_create`, an empty machine keeps its first settings. */
-void sim_managed_lose_disk(struct sim_host *host, bool may_create);
+ * nothing, and is removed. */
+void sim_managed_lose_disk(struct sim_host *host);
 
 /* ---- reverts.c ---- */
 

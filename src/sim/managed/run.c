@@ -68,7 +68,7 @@ static void *recipe_main(void *unused)
     case SIM_DO_LOSE_FILE:
         sim_managed_corrupt(host, step->action == SIM_DO_FLIP_BIT, step->amount);
         break;
-    case SIM_DO_LOSE_DISK: sim_managed_lose_disk(host, step->amount == 1); break;
+    case SIM_DO_LOSE_DISK: sim_managed_lose_disk(host); break;
     case SIM_DO_STALE_DISK: sim_managed_revert(host, step->amount); break;
     case SIM_DO_REVERT_ALL: sim_managed_revert_all(host); break;
     case SIM_DO_OMIT_LOG: sim_managed_close_log(host, step->amount); break;

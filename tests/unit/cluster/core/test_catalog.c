@@ -53,14 +53,13 @@ static void check_source(struct zn_opening_facts facts, struct zn_opening_plan p
 
 static void check_start(struct zn_opening_facts facts, struct zn_opening_plan plan)
 {
-    const bool is_joiner = facts.life == ZN_LIFE_APPLYING || facts.life == ZN_LIFE_CATCHING_UP;
     enum zn_start expected = ZN_START_AS_ADDED;
     /* Each rule overrides the rules above it. */
     if (facts.life == ZN_LIFE_NOT_SET_UP)
         expected = ZN_START_AS_FIRST;
     if (facts.is_requested || facts.life == ZN_LIFE_RESTORING)
         expected = ZN_START_NOW;
-    if (facts.is_listed || is_joiner)
+    if (facts.is_listed || facts.life == ZN_LIFE_APPLYING)
         expected = ZN_START_ON_REQUEST;
     if (plan.restore == ZN_RESTORE_RECOVERY)
         expected = ZN_START_NOW;

@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: MIT
+"""A machine that other machines can reach starts nothing until somebody creates, joins or
+restores."""
+
+import shutil
+
+import pytest
+
+from support.cluster import Counters
+
+pytestmark = pytest.mark.limit(120)
+
+
+class Reachable(Counters):
+    def listen(self, name):
+        return f"0.0.0.0:{self.port[name]}"
+
+    def begin_waiting(self, name):
+        self.begin(name)
+        self.reports("not_set_up", name, "cluster create", True, self.health_at(name))
+        assert self.at(name, "send", "--ordered", "-t", "300ms", "next").code != 0
+
+    def lose_disk(self, name):
+        self.kill(name)
+        shutil.rmtree(self.dir / name)
+
+
+@pytest.mark.quick
+def test_a_machine_waits_for_its_creation_and_waits_again_without_its_disk():
+    with Reachable(1) as cluster:
+        cluster.begin_waiting("alpha")
+        assert "is not set up" in cluster.fails("invite")
+        assert "is not set up" in cluster.fails("recover")
+        cluster.kill("alpha")
+        cluster.begin_waiting("alpha")
+        for count in 1, 2:
+            cluster.operate("create")
+            assert cluster.count() == count
+        cluster.kill("alpha")
+        cluster.begin("alpha")
+        assert cluster.count() == 3
+        cluster.lose_disk("alpha")
+        cluster.begin_waiting("alpha")
+
+
+def test_a_request_before_the_first_start_is_used_once():
+    with Reachable(1) as cluster:
+        cluster.operate("create")
+        cluster.begin("alpha")
+        assert cluster.count() == 1
+        assert not list((cluster.dir / "alpha").glob("*create*"))
+        cluster.kill("alpha")
+        shutil.rmtree(cluster.dir / "alpha/log")
+        cluster.begin("alpha")
+        cluster.reports("data_lost", "alpha", source=cluster.health_at("alpha"))
+        assert "has lost the data" in cluster.fails("create")
+
+
+def test_a_backup_sets_a_machine_up():
+    with Reachable(1) as cluster:
+        cluster.begin("alpha")
+        cluster.operate("create")
+        assert cluster.count() == 1
+        assert cluster.at("alpha", "backup", "one.backup").code == 0
+        cluster.lose_disk("alpha")
+        cluster.begin_waiting("alpha")
+        cluster.operate("recover", "one.backup")
+        assert cluster.count() == 2
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_token_sets_a_machine_up_without_consent_to_set_data_aside(restarts):
+    with Reachable(2) as cluster:
+        cluster.begin("alpha")
+        cluster.operate("create")
+        assert cluster.count() == 1
+        cluster.begin_waiting("bravo")
+        if restarts:
+            cluster.kill("bravo")
+            cluster.begin("bravo", token=cluster.invite())
+        else:
+            cluster.operate("join", cluster.invite(), at="bravo")
+        cluster.wait_members("alpha", "bravo")
+        assert cluster.count("bravo") == 2
