@@ -175,7 +175,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_invite(const char *dir, const char 
 /* Make a running machine join another cluster. The machine must be alone in its own cluster, or
  * fenced. It refuses calls with ZMQNET_ECLUSTER during the join. If the join fails, the machine
  * continues as before. After the join has committed, the machine's program must reopen its node
- * (ZMQNET_EREOPEN), which renames `log` to `aside-ID`. Use zmqnet_cluster_wait() to wait for that.
+ * (ZMQNET_EREOPEN), which sets the old data aside. Use zmqnet_cluster_wait() to wait for that.
  * token      from zmqnet_cluster_invite().
  * name       the machine's name in the new cluster, or NULL to keep its name.
  * set_aside  join even if the application has written data here. A fenced machine needs no consent.
@@ -285,6 +285,37 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_recover(const char *dir, const char
                                                      uint32_t timeout_ms,
                                                      struct zmqnet_recovery *recovery,
                                                      struct zmqnet_diag *diag);
+
+/* ---- old copies ----------------------------------------------------------------------------- */
+
+/* Data that a join, a recovery, the repair of damaged files or `zmqnet remove` has set aside. The
+ * struct is valid only during the callback that receives it. */
+struct zmqnet_old_copy {
+    const char *path; /* its directory, which starts with `dir` */
+    uint64_t bytes;   /* the disk space that deleting it frees */
+    uint64_t time_us; /* when it was set aside, in microseconds since 1970 */
+};
+
+/* List the old copies in a replica's directory, or delete them. Nothing else ever deletes them. The
+ * function works on the files, so the replica need not be running, and may use a peers file. It
+ * omits a copy that a join or a recovery has not finished. It deletes only the files that zmqnet
+ * has written, and follows no link in a copy. After an interruption, call it again.
+ * dir        the directory of a machine or of a service, or a data directory.
+ * to_delete  NULL deletes nothing. "all" deletes all copies. Anything else is the path of one copy,
+ *            or the last component of that path.
+ * visit      called for each copy, in any order, or for each deleted copy if `to_delete` is set.
+ *            May be NULL.
+ * diag       on failure, receives the problem and its remedy. May be NULL.
+ * Returns 0, or:
+ * ZMQNET_EINVAL    `dir` is NULL or empty
+ * ZMQNET_ECONFIG   `dir` does not exist, or has no finished copy of that name
+ * ZMQNET_ESYSTEM   a file cannot be read or deleted
+ * ZMQNET_ENOMEM    memory is short
+ * Any thread. Blocks while the files are examined or deleted. */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_cluster_old_copies(const char *dir, const char *to_delete,
+                          void (*visit)(const struct zmqnet_old_copy *copy, void *arg), void *arg,
+                          struct zmqnet_diag *diag);
 
 #ifdef __cplusplus
 }

@@ -216,6 +216,7 @@ export const CLUSTER_RULES = {
     ],
     right: oneOf(["status", "read", "send", "operate"]),
     backup: TEXT,
+    delete: TEXT,
 };
 
 const STATES = ["failing", "suspended", "pending", "running", "future", "any"];

@@ -68,6 +68,18 @@ export class Operations {
     async recover(options) {
         return this.#call("recover", {}, options, ["backup"]);
     }
+
+    async oldCopies(options) {
+        const found = await this.#run(
+            "oldCopies",
+            checkOptions(options, ["delete"], CLUSTER_RULES),
+        );
+        return found.map(({ name, size, timeUs }) => ({
+            path: name,
+            size,
+            time: new Date(timeUs / 1000),
+        }));
+    }
 }
 
 export class Cluster extends Operations {

@@ -138,6 +138,15 @@ export interface ClusterCallOptions {
     timeout?: number;
 }
 
+/** Data that a join, a recovery, a repair or `zmqnet remove` has set aside. */
+export interface OldCopy {
+    path: string;
+    /** The size in bytes. */
+    size: number;
+    /** When it was set aside. */
+    time: Date;
+}
+
 /** What a recovery has done. */
 export interface Recovery {
     /** False only if the survivors are known to have stored every acknowledged write. */
@@ -218,6 +227,13 @@ declare class ClusterOperations {
      * has no source that this release can run on), ENOSPACE
      */
     recover(options?: ClusterCallOptions & { backup?: string }): Promise<Recovery>;
+    /**
+     * List the data that was set aside on this machine. Nothing deletes it by itself. On a
+     * `Cluster`, the replica need not be running, and may use a peers file.
+     * @param options.delete "all", or the path of a copy. The call then returns the deleted copies
+     * @throws {MeshError} ECONFIG (there is no such copy), ESYSTEM
+     */
+    oldCopies(options?: { delete?: string }): Promise<OldCopy[]>;
 }
 export type { ClusterOperations };
 

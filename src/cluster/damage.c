@@ -16,16 +16,15 @@
 static int set_aside(struct zn_cluster *cluster, int dir, const char *name, const char *why,
                      struct zmqnet_diag *diag)
 {
-    uint64_t id = zn_rand_incarnation();
-    int error = zn_machine_set_aside(dir, name, id);
+    const struct zn_aside_name copy = zn_aside_name(zn_rand_incarnation());
+    int error = zn_aside_move(dir, name, copy.text);
     if (error != 0)
         return zn_error_set_for_path(
             diag, ZMQNET_ESYSTEM, cluster->dir,
             ": %s is damaged, and cannot be set aside: %s. Repair the disk", name, strerror(error));
     zn_cluster_log(cluster, ZMQNET_LEVEL_ERROR, "cluster.damaged",
-                   "%s is missing or corrupt, so %s was moved to " ZN_ASIDE_FORMAT
-                   ". Check the disk",
-                   why, name, (unsigned)id);
+                   "%s is missing or corrupt, so %s was moved to %s. Check the disk", why, name,
+                   copy.text);
     return 0;
 }
 

@@ -12,11 +12,8 @@
 #include "disk/files/names.h"
 #include "os/file.h"
 #include "os/fs.h"
-#include "os/local_socket.h"
 #include "os/volume.h"
 #include "raft/configuration.h"
-
-#define DELETED_DIR "deleted"
 
 struct zn_path zn_path_in(const char *dir, const char *name)
 {
@@ -87,87 +84,19 @@ int zn_machine_make_directory(const char *dir)
     return 0;
 }
 
-/* ---- deleting and renaming ---- */
+/* ---- before a join or a recovery ---- */
 
-static void keep_name(const char *name, void *kept) { snprintf(kept, NAME_MAX + 1, "%s", name); }
-
-/* A directory must not change while it is being listed, so each listing yields one name. These
- * directories have few entries. */
-static int delete_entry(int dir, const char *name)
+int zn_machine_check_switch(int dir_fd, const char *dir, struct zmqnet_diag *diag)
 {
-    struct stat attributes;
-    if (zn_fs_lstat(dir, name, &attributes) != 0)
-        return errno == ENOENT ? 0 : errno;
-    if (!S_ISDIR(attributes.st_mode))
-        return zn_fs_unlink(dir, name) == 0 ? 0 : errno;
-    int fd = zn_fs_open(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
-    int error = fd < 0 ? errno : 0;
-    while (error == 0) {
-        char entry[NAME_MAX + 1] = "";
-        if (zn_fs_list(fd, keep_name, entry) != 0)
-            error = errno;
-        else if (!entry[0])
-            break;
-        else
-            error = delete_entry(fd, entry);
-    }
-    zn_fs_close(&fd);
-    return error == 0 && zn_fs_rmdir(dir, name) != 0 ? errno : error;
-}
-
-/* Renames the tree first, because a half-deleted data directory would look like a damaged one. */
-int zn_machine_delete_tree(int dir, const char *name)
-{
-    int error = delete_entry(dir, DELETED_DIR);
-    if (error != 0)
-        return error;
-    if (zn_fs_rename(dir, name, DELETED_DIR) != 0 && errno != ENOENT)
-        return errno;
-    return zn_fs_fsync(dir) == 0 ? delete_entry(dir, DELETED_DIR) : errno;
-}
-
-static int move_files(int dir, const char *aside)
-{
-    struct zn_listing listing;
+    static const char *const names[] = {ZN_MACHINE_LOGS, ZN_MACHINE_SYSTEM_LOG, ZN_STAND_IN_DIR};
     struct zn_fault fault;
-    if (zn_fs_mkdir(dir, aside) != 0 && errno != EEXIST)
-        return errno;
-    if (zn_listing_read(&listing, dir, ZN_IN_DATADIR, &fault) != 0)
-        return fault.error;
-    int fd = zn_fs_open(dir, aside, O_RDONLY | O_DIRECTORY);
-    int error = fd < 0 ? errno : 0;
-    if (fd >= 0)
-        zn_volume_share_subdirectory(dir, fd);
-    for (size_t i = 0; error == 0 && i < listing.n; i++) {
-        const char *name = listing.files[i].name;
-        error = zn_fs_rename(dir, name, zn_path_in(aside, name).text) == 0 ? 0 : errno;
-    }
-    if (error == 0 && (zn_fs_fsync(fd) != 0 || zn_fs_fsync(dir) != 0))
-        error = errno;
-    zn_fs_close(&fd);
-    zn_listing_free(&listing);
-    return error;
-}
-
-static int set_aside_in_place(int dir, const char *name, const char *aside)
-{
-    int fd = zn_fs_open(dir, name, O_RDONLY | O_DIRECTORY);
-    int error = fd < 0 ? errno : move_files(fd, aside);
-    zn_fs_close(&fd);
-    return error;
-}
-
-int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id)
-{
-    char aside[32];
-    struct stat attributes;
-    snprintf(aside, sizeof aside, ZN_ASIDE_FORMAT, (unsigned)aside_id);
-    bool is_data_dir = strcmp(name, ZN_MACHINE_LOGS) == 0;
-    if (is_data_dir && zn_fs_lstat(dir, name, &attributes) == 0 && S_ISLNK(attributes.st_mode))
-        return set_aside_in_place(dir, name, aside);
-    if (zn_fs_rename(dir, name, aside) != 0 && errno != ENOENT)
-        return is_data_dir && errno == EBUSY ? set_aside_in_place(dir, name, aside) : errno;
-    return zn_fs_fsync(dir) == 0 ? 0 : errno;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (zn_aside_check(dir_fd, names[i], &fault) != 0)
+            return zn_error_set_for_path(
+                diag, zn_fault_is_full_disk(&fault) ? ZMQNET_ENOSPACE : ZMQNET_ESYSTEM, dir,
+                "/%s cannot be set aside: %s. Nothing was changed. First %s", fault.file,
+                fault.what, zn_fault_remedy(fault.error));
+    return 0;
 }
 
 /* ---- what a directory contains ---- */
@@ -233,9 +162,9 @@ void zn_machine_dissolve(const char *dir)
     bool has_machine = zn_fs_access(zn_path_in(dir, ZN_MACHINE_FILE).text) == 0;
     /* The file goes last, so the next start repeats all of this after a crash. */
     if (fd >= 0 && has_machine && zn_fs_lock(fd) == 0 && !zn_machine_is_bound(dir) &&
-        zn_machine_delete_tree(fd, ZN_MACHINE_SYSTEM_LOG) == 0 &&
-        zn_machine_delete_tree(fd, ZN_MACHINE_FILE_COPY) == 0)
-        (void)zn_machine_delete_tree(fd, ZN_MACHINE_FILE);
+        zn_aside_delete(fd, ZN_MACHINE_SYSTEM_LOG) == 0 &&
+        zn_aside_delete(fd, ZN_MACHINE_FILE_COPY) == 0)
+        (void)zn_aside_delete(fd, ZN_MACHINE_FILE);
     zn_fs_close(&fd);
 }
 
@@ -380,19 +309,4 @@ int zn_machine_check_without_token(const char *dir, const char *absence, struct 
                                  "ZMQNET_JOIN_FILE. To start a new cluster, set "
                                  "ZMQNET_CREATE=1",
                                  absence);
-}
-
-static void note_if_foreign(const char *entry, void *has_foreign)
-{
-    struct zn_datafile file;
-    *(bool *)has_foreign |= !zn_datafile_parse(entry, ZN_IN_DATADIR, &file) &&
-                            strcmp(entry, ZN_LOCK_NAME) != 0 &&
-                            strcmp(entry, ZN_LOCAL_SOCKET_NAME) != 0;
-}
-
-bool zn_machine_has_only_own_files(const char *log_dir)
-{
-    struct zmqnet_diag unread;
-    bool has_foreign = false;
-    return list_entries(log_dir, note_if_foreign, &has_foreign, &unread) == 0 && !has_foreign;
 }

@@ -7,8 +7,7 @@
  *     cluster/       the data directory of the system log
  *     recovery/      during a recovery: the backups from which the logs continue
  *     joining/       during a first join: empty logs, which stand in for those of another cluster
- *     aside-ID/      what `log` contained before a join, a recovery or damage; never deleted
- *     deleted/       the remains of a deletion that a crash has interrupted
+ *     aside-ID/      what `log` contained before a join, a recovery or damage (aside.h)
  *
  * The functions block.
  */
@@ -20,12 +19,12 @@
 
 #include "base/limits.h"
 #include "cluster/core/catalog.h"
+#include "disk/files/aside.h"
 #include "os/fs.h"
 #include "zmqnet.h"
 
 #define ZN_RECOVERY_DIR "recovery"
 #define ZN_STAND_IN_DIR "joining"
-#define ZN_ASIDE_FORMAT "aside-%08x"
 
 struct zn_path {
     char text[PATH_MAX + 128];
@@ -44,12 +43,9 @@ struct zn_path zn_recovery_path(const char *dir, const char *log);
 /* Creates the directory and its parents, unless they exist. Returns 0, or -1 with errno. */
 [[nodiscard]] int zn_machine_make_directory(const char *dir);
 
-/* Both functions can be repeated after a crash, make their result durable, and return 0 or an
- * errno. */
-int zn_machine_delete_tree(int dir, const char *name);
-/* Renames the directory `name`. If ZN_MACHINE_LOGS is a mount point or a symbolic link, it keeps
- * its place, and its files move to a subdirectory instead. */
-int zn_machine_set_aside(int dir, const char *name, uint64_t aside_id);
+/* Fails if the next open could not set the logs aside, and delete the system log. Call it before a
+ * join or a recovery commits. Returns 0, or the code of `diag`. */
+[[nodiscard]] int zn_machine_check_switch(int dir_fd, const char *dir, struct zmqnet_diag *diag);
 
 /* What the directory of the program's logs contains. */
 enum zn_logs_found {
@@ -73,9 +69,6 @@ int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqn
                                           struct zmqnet_diag *diag);
 /* Explains that the catalog is full. */
 int zn_machine_fail_for_logs(const char *dir, struct zmqnet_diag *diag);
-
-/* Returns false if the directory has a file that no log has created, or cannot be listed. */
-bool zn_machine_has_only_own_files(const char *log_dir);
 
 /* Fails if the directory has no data, because the machine was meant to join a cluster, and would
  * create one instead. `absence` says why there is no token. Changes nothing. */

@@ -6,6 +6,7 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   operations.c  the operations of zmqnet_cluster.h, as requests to the local socket
+ *   old_copies.c  lists and deletes the data that was set aside
  *   open.c        opens and closes a machine: its name, its port, and what a join has left to do
  *   server.c      in the loop: who may ask what, and the answers that need no waiting
  *   thread.c      the thread: takes requests, and does what is due

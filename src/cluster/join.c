@@ -456,6 +456,8 @@ int zn_join(struct zn_cluster *cluster, const struct zn_token *token, const char
     zn_key_derive(j.invitation->public_key, token->secret_key);
     int rc = check_standing(&j);
     if (rc == 0)
+        rc = zn_machine_check_switch(cluster->dir_fd, cluster->dir, diag);
+    if (rc == 0)
         rc = stop_serving(&j, sets_aside);
     if (rc == 0)
         rc = present_token(&j);

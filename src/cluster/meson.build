@@ -8,6 +8,7 @@ sources = {
   'install.c': ['cold'],
   'inventory.c': ['cold'],
   'join.c': ['cold'],
+  'old_copies.c': ['cold'],
   'open.c': ['cold'],
   'operations.c': ['cold'],
   'recover.c': ['cold'],

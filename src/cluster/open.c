@@ -258,7 +258,10 @@ static int lock_directory(const struct opening *o)
                                      "set the option `create`. To join a cluster, pass a token");
     if (cluster->dir_fd >= 0 && zn_fs_lock(cluster->dir_fd) == 0) {
         zn_fd_set_clofork(cluster->dir_fd, false); /* the program may yet become a daemon */
-        return 0;
+        int error = zn_aside_resume_delete(cluster->dir_fd, ZN_MACHINE_LOGS);
+        if (error == 0)
+            error = zn_aside_resume_delete(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
+        return error == 0 ? 0 : fail_in_directory(o, error);
     }
     if (errno != EWOULDBLOCK)
         return fail_in_directory(o, errno);
@@ -278,16 +281,17 @@ static int finish_moves(const struct opening *o)
     int error = 0;
     assert((state->aside_id != 0) == (cluster->life == ZN_LIFE_SWITCH_DUE));
     if (state->aside_id != 0)
-        error = zn_machine_set_aside(cluster->dir_fd, ZN_MACHINE_LOGS, state->aside_id);
+        error =
+            zn_aside_move(cluster->dir_fd, ZN_MACHINE_LOGS, zn_aside_name(state->aside_id).text);
     if (error == 0)
-        error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
+        error = zn_aside_delete(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG);
     if (error == 0)
-        error = zn_machine_delete_tree(cluster->dir_fd, ZN_STAND_IN_DIR);
+        error = zn_aside_delete(cluster->dir_fd, ZN_STAND_IN_DIR);
     if (error != 0)
         return fail_in_directory(o, error);
     if (state->aside_id != 0)
         zn_logger_write(zn_node_logger(cluster->node), ZMQNET_LEVEL_INFO, "cluster.set_aside",
-                        "directory=" ZN_ASIDE_FORMAT, (unsigned)state->aside_id);
+                        "directory=%s", zn_aside_name(state->aside_id).text);
     state->aside_id = 0;
     state->resets_system_log = false;
     zn_cluster_settle(cluster);
@@ -345,19 +349,16 @@ static int begin_state(struct opening *o)
     else if (!state->name[0])
         default_name(state->name);
     state->resets_system_log = true;
-    /* Empty logs remember the name of an earlier attempt to join, so they must go. A directory that
-     * also has somebody else's files is set aside instead of being deleted. */
-    bool has_stale_logs = found == ZN_FOUND_NO_LOG && o->had_unjoined_file;
-    if (has_stale_logs && zn_machine_has_only_own_files(cluster->log_dir.text)) {
-        int error = zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_LOGS);
+    /* Empty logs remember the name of an earlier attempt to join, so they must go. */
+    if (found == ZN_FOUND_NO_LOG && o->had_unjoined_file) {
+        int error = zn_aside_delete(cluster->dir_fd, ZN_MACHINE_LOGS);
         if (error != 0)
             return fail_in_directory(o, error);
-        has_stale_logs = false;
     }
     /* Logs that have other members must neither run nor be set aside before the join commits. An
      * earlier attempt to join has found either such logs or none, even if they are unreadable now.
      * Any other damaged log is left to the replica, which explains it. */
-    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS || (has_stale_logs && joins) ||
+    cluster->has_stand_in_logs = found == ZN_FOUND_SHARED_LOGS ||
                                  (found == ZN_FOUND_UNREADABLE && joins && o->had_unjoined_file);
     if (cluster->has_stand_in_logs)
         cluster->log_dir = zn_path_in(cluster->dir, ZN_STAND_IN_DIR);

@@ -370,7 +370,7 @@ static int collect_sources(struct recovering *r)
 {
     struct zn_cluster *cluster = r->cluster;
     uint64_t free_bytes;
-    int rc = zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR);
+    int rc = zn_aside_delete_backups(cluster->dir_fd, ZN_RECOVERY_DIR);
     if (rc != 0 || zn_destination_make_directory(cluster->recovery_dir.text) != 0)
         return fail_to_write(r, rc != 0 ? rc : errno);
     /* A bad backup must not disturb a cluster that works. */
@@ -379,8 +379,14 @@ static int collect_sources(struct recovering *r)
     zn_cluster_move(cluster, ZN_LIFE_RECOVERING);
     if (use_all_survivors(r) != 0)
         return r->diag->code;
-    if (zn_fs_free_bytes(cluster->dir_fd, &free_bytes) == 0 && free_bytes < r->needed_bytes)
-        return zn_error_set_for_path(r->diag, ZMQNET_ENOSPACE, cluster->dir,
+    if (zn_machine_check_switch(cluster->dir_fd, cluster->dir, r->diag) != 0)
+        return r->diag->code;
+    /* The logs may have a disk of their own. */
+    int logs = zn_fs_open(cluster->dir_fd, ZN_MACHINE_LOGS, O_RDONLY | O_DIRECTORY);
+    rc = zn_fs_free_bytes(logs >= 0 ? logs : cluster->dir_fd, &free_bytes);
+    zn_fs_close(&logs);
+    if (rc == 0 && free_bytes < r->needed_bytes)
+        return zn_error_set_for_path(r->diag, ZMQNET_ENOSPACE, cluster->log_dir.text,
                                      ": the recovery needs %" PRIu64
                                      " MiB more free space, because "
                                      "the previous data is kept. Nothing was changed",
@@ -463,12 +469,12 @@ static int begin_epoch(struct recovering *r)
     state->awaits_set_up = false;
     state->restores = true;
     state->restores_as_copy = r->makes_copy;
-    say(r, "The previous data is kept in the subdirectory " ZN_ASIDE_FORMAT ".",
-        (unsigned)state->aside_id);
+    say(r, "The previous data is kept as %s, until you delete it with `zmqnet cluster old-copies`.",
+        zn_aside_name(state->aside_id).text);
     zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered",
-                   "dropped=%" PRIu32 " may_have_lost_writes=%s directory=" ZN_ASIDE_FORMAT,
-                   r->report.dropped_n, r->report.may_have_lost_writes ? "yes" : "no",
-                   (unsigned)state->aside_id);
+                   "dropped=%" PRIu32 " may_have_lost_writes=%s directory=%s", r->report.dropped_n,
+                   r->report.may_have_lost_writes ? "yes" : "no",
+                   zn_aside_name(state->aside_id).text);
     /* The thread repeats a failed write, so the recovery will still finish. */
     return zn_cluster_commit(cluster, r->diag) == 0 ? 0 : (r->diag->code = ZMQNET_EUNKNOWN);
 }
@@ -489,7 +495,7 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_u
         zn_error_set(r.diag, ZMQNET_ECLOSED, "the machine is stopping");
     rc = r.diag->code;
     if (rc == 0 && (rc = collect_sources(&r)) != 0)
-        (void)zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR);
+        (void)zn_aside_delete_backups(cluster->dir_fd, ZN_RECOVERY_DIR);
     if (rc == 0)
         rc = begin_epoch(&r);
     answer->verdict = rc == 0 ? ZN_VERDICT_DONE : ZN_VERDICT_REFUSED;
@@ -527,7 +533,7 @@ void zn_recover_finish(struct zn_cluster *cluster)
         if (row->open && row->has_backup)
             (void)zn_fs_unlink(AT_FDCWD, zn_recovery_path(cluster->dir, row->name).text);
     if (zn_catalog_check(catalog, ZN_OPERATION_EDIT, &unread) != 0 ||
-        zn_machine_delete_tree(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
+        zn_aside_delete_backups(cluster->dir_fd, ZN_RECOVERY_DIR) != 0)
         return;
     ZN_EACH_LOG (row, &cluster->state.catalog)
         row->has_backup = false;

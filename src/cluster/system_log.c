@@ -122,7 +122,7 @@ int zn_system_log_open(struct zn_cluster *cluster, struct zmqnet_diag *diag)
     /* The other machines send the log again, as they would after the loss of a disk. */
     zn_logger_write(zn_node_logger(cluster->node), ZMQNET_LEVEL_WARN, "cluster.log_reset",
                     "the system log starts again, because its files cannot be used");
-    if (zn_machine_delete_tree(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG) != 0)
+    if (zn_aside_delete(cluster->dir_fd, ZN_MACHINE_SYSTEM_LOG) != 0)
         return rc;
     *diag = (struct zmqnet_diag){0};
     return zn_log_open(&cluster->system_log, cluster->node, &options, 0, server, diag);

@@ -13,6 +13,8 @@ from support import earlier, env
 # Each command fails on the machines on which the tests with this mark would fail.
 PROBES = {
     "mounts": "unshare -m mount --bind . /etc",
+    "overlays": """unshare -m sh -ec 'mkdir a b; mount -t tmpfs none a; mkdir a/upper a/work
+        mount -t overlay -o lowerdir=b,upperdir=a/upper,workdir=a/work,redirect_dir=off overlay b'""",
     "loop devices": "unshare -m sh -ec 'truncate -s 16M image; mkfs.ext4 -q image; mount -o loop image .'",
     "network namespaces": """
         space=zn$$

@@ -23,15 +23,16 @@ struct text {
     char buffer[PATH_MAX];
 };
 
-struct listed_backup {
-    struct listed_backup *next;
+/* A backup, or an old copy. */
+struct listed_file {
+    struct listed_file *next;
     uint64_t bytes, time_us, index;
-    char name[NAME_MAX + 1];
+    char name[];
 };
 
 struct operation {
     const struct kind *kind;
-    struct text dir, role, token, name, path;
+    struct text dir, role, token, name, path, to_delete;
     char addresses[ADDRESSES_MAX][PATH_MAX];
     size_t addresses_n;
     enum zmqnet_right right;
@@ -42,7 +43,7 @@ struct operation {
     struct zmqnet_diag diag;
     char new_token[ZMQNET_TOKEN_MAX];
     struct zmqnet_recovery recovery;
-    struct listed_backup *backups;
+    struct listed_file *files;
 
     /* The thread and `queue` own the operation together, because either may end first. */
     pthread_mutex_t lock;
@@ -126,18 +127,36 @@ static napi_value recovery_to_js(napi_env env, const struct operation *op)
     return o;
 }
 
-static void add_backup(const struct zmqnet_backup_file *file, void *arg)
+static void add_file(struct operation *op, const char *name, const struct listed_file *numbers)
 {
-    struct operation *op = arg;
-    struct listed_backup *backup = malloc(sizeof *backup);
-    if (!backup) {
+    struct listed_file *file = malloc(sizeof *file + strlen(name) + 1);
+    if (!file) {
         op->status = ZMQNET_ENOMEM;
         return;
     }
-    *backup = (struct listed_backup){
-        .next = op->backups, .bytes = file->bytes, .time_us = file->time_us, .index = file->index};
-    snprintf(backup->name, sizeof backup->name, "%s", file->name);
-    op->backups = backup;
+    *file = *numbers;
+    file->next = op->files;
+    stpcpy(file->name, name);
+    op->files = file;
+}
+
+static void add_backup(const struct zmqnet_backup_file *file, void *op)
+{
+    add_file(op, file->name,
+             &(struct listed_file){
+                 .bytes = file->bytes, .time_us = file->time_us, .index = file->index});
+}
+
+static void add_old_copy(const struct zmqnet_old_copy *copy, void *op)
+{
+    add_file(op, copy->path, &(struct listed_file){.bytes = copy->bytes, .time_us = copy->time_us});
+}
+
+static int run_old_copies(struct operation *op)
+{
+    int rc =
+        zmqnet_cluster_old_copies(op->dir.value, op->to_delete.value, add_old_copy, op, &op->diag);
+    return rc != 0 ? rc : op->status;
 }
 
 static int run_list_backups(struct operation *op)
@@ -146,16 +165,16 @@ static int run_list_backups(struct operation *op)
     return rc != 0 ? rc : op->status;
 }
 
-static napi_value backups_to_js(napi_env env, const struct operation *op)
+static napi_value files_to_js(napi_env env, const struct operation *op)
 {
     napi_value files = js_array(env);
     size_t n = 0;
-    for (const struct listed_backup *backup = op->backups; backup; backup = backup->next) {
+    for (const struct listed_file *listed = op->files; listed; listed = listed->next) {
         napi_value file = js_object(env);
-        js_set(env, file, "name", js_text(env, backup->name));
-        js_set(env, file, "size", js_count(env, backup->bytes));
-        js_set(env, file, "timeUs", js_count(env, backup->time_us));
-        js_set(env, file, "index", js_count(env, backup->index));
+        js_set(env, file, "name", js_text(env, listed->name));
+        js_set(env, file, "size", js_count(env, listed->bytes));
+        js_set(env, file, "timeUs", js_count(env, listed->time_us));
+        js_set(env, file, "index", js_count(env, listed->index));
         js_set_at(env, files, n++, file);
     }
     return files;
@@ -171,17 +190,18 @@ static const struct kind kinds[] = {
     {"grant", run_grant, NULL},
     {"revoke", run_revoke, NULL},
     {"recover", run_recover, recovery_to_js},
-    {"listBackups", run_list_backups, backups_to_js},
+    {"oldCopies", run_old_copies, files_to_js},
+    {"listBackups", run_list_backups, files_to_js},
 };
 
 /* ---- an operation's thread ---- */
 
 static void free_operation(struct operation *op)
 {
-    while (op->backups) {
-        struct listed_backup *backup = op->backups;
-        op->backups = backup->next;
-        free(backup);
+    while (op->files) {
+        struct listed_file *listed = op->files;
+        op->files = listed->next;
+        free(listed);
     }
     sodium_memzero(op, sizeof *op); /* it may contain a token */
     free(op);
@@ -262,6 +282,7 @@ static void read_operation(napi_env env, const char *name, napi_value given, str
     read_text(env, given, "token", &op->token);
     read_text(env, given, "name", &op->name);
     read_text(env, given, "path", &op->path);
+    read_text(env, given, "delete", &op->to_delete);
     read_addresses(env, given, op);
     const char *right = JS_TO_TEXT(env, js_get(env, given, "right"));
 #define MATCH_RIGHT(constant, value, text)                                                         \

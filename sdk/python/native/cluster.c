@@ -142,6 +142,28 @@ static PyObject *cluster_recover(PyObject *module, PyObject *args)
                          py_text(report.text));
 }
 
+static void add_old_copy(const struct zmqnet_old_copy *copy, void *list)
+{
+    PyGILState_STATE gil = PyGILState_Ensure();
+    if (*(PyObject **)list)
+        py_append(list, Py_BuildValue("NKK", PyUnicode_DecodeFSDefault(copy->path),
+                                      (unsigned long long)copy->bytes,
+                                      (unsigned long long)copy->time_us));
+    PyGILState_Release(gil);
+}
+
+static PyObject *cluster_old_copies(PyObject *module, PyObject *args)
+{
+    struct call call = {0};
+    const char *to_delete;
+    if (!PARSE("O&", py_to_name, &to_delete))
+        return NULL;
+    PyObject *copies = PyList_New(0);
+    PY_BLOCKING(call.status = zmqnet_cluster_old_copies(call.dir, to_delete, add_old_copy, &copies,
+                                                        &call.diag));
+    return Py_BuildValue("iNN", call.status, py_text(call.diag.text), copies);
+}
+
 bool py_add_cluster(PyObject *module)
 {
     static PyMethodDef functions[] = {
@@ -154,6 +176,7 @@ bool py_add_cluster(PyObject *module)
         PY_METHOD("cluster_grant", cluster_grant, METH_VARARGS),
         PY_METHOD("cluster_revoke", cluster_revoke, METH_VARARGS),
         PY_METHOD("cluster_recover", cluster_recover, METH_VARARGS),
+        PY_METHOD("cluster_old_copies", cluster_old_copies, METH_VARARGS),
         {0},
     };
     return PyModule_AddFunctions(module, functions) == 0;

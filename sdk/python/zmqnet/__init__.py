@@ -34,7 +34,7 @@ except ImportError as error:
         "start Python elsewhere, or run `make`"
     ) from None
 from ._inbox import Message
-from .cluster import AsyncCluster, Cluster, Recovery
+from .cluster import AsyncCluster, Cluster, OldCopy, Recovery
 from .health import Health, Machine, Problem
 from .log import BackupSchedule, Log
 from .node import Client, Node
@@ -177,6 +177,7 @@ __all__ = [
     "NoLeader",
     "NoQuorum",
     "Node",
+    "OldCopy",
     "Operator",
     "Peer",
     "PeerEvent",

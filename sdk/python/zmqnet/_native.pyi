@@ -402,6 +402,9 @@ def cluster_revoke(dir: bytes, timeout_ms: int, name: str, /) -> Outcome: ...
 def cluster_recover(
     dir: bytes, timeout_ms: int, backup: Name, /
 ) -> tuple[int, str, tuple[bool, int, str]]: ...
+def cluster_old_copies(
+    dir: bytes, timeout_ms: int, to_delete: Name, /
+) -> tuple[int, str, list[tuple[str, int, int]]]: ...
 
 # ---- service.c ----
 

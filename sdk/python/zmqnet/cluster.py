@@ -3,6 +3,7 @@
 
 import asyncio
 import dataclasses
+import datetime
 import os
 import pathlib
 import typing
@@ -27,6 +28,15 @@ class Recovery:
     may_have_lost_writes: bool
     dropped: int  # the number of machines that were dropped. Each is fenced when it returns
     text: str  # for the operator: the sources, what may be lost, and where the previous data is
+
+
+@dataclasses.dataclass
+class OldCopy:
+    """Data that a join, a recovery, a repair or `zmqnet remove` has set aside."""
+
+    path: pathlib.Path
+    size: int  # in bytes
+    time: datetime.datetime  # when it was set aside, in UTC
 
 
 def check_token(name: str, token: object) -> None:
@@ -151,6 +161,21 @@ class Cluster:
         path = os.fsencode(os.path.abspath(backup)) if backup else None
         return Recovery(*self._run(lib.cluster_recover, timeout, path))
 
+    def old_copies(self, *, delete: Path | None = None) -> list[OldCopy]:
+        """List the data that was set aside on this machine. Nothing deletes it by itself.
+
+        With `delete`, which is "all" or the path of a copy, delete those copies and return them.
+        The replica need not be running, and may use a peers file."""
+        found = self._run(
+            lib.cluster_old_copies, None, None if delete is None else os.fsencode(delete)
+        )
+        return [
+            OldCopy(
+                pathlib.Path(path), size, datetime.datetime.fromtimestamp(us / 1e6, datetime.UTC)
+            )
+            for path, size, us in found
+        ]
+
     def _run(
         self, function: typing.Callable[..., typing.Any], timeout: float | None, *arguments: object
     ) -> typing.Any:
@@ -222,3 +247,7 @@ class AsyncCluster:
     ) -> Recovery:
         """See Cluster.recover()."""
         return await asyncio.to_thread(self._cluster.recover, backup, timeout=timeout)
+
+    async def old_copies(self, *, delete: Path | None = None) -> list[OldCopy]:
+        """See Cluster.old_copies()."""
+        return await asyncio.to_thread(self._cluster.old_copies, delete=delete)

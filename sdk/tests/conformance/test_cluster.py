@@ -215,6 +215,18 @@ def test_data_is_set_aside_only_on_request(mesh, machines):
     assert len(list(mesh.dir.glob("bravo/aside-*/raft-Shop"))) == 1
 
 
+def test_old_copies_are_listed_and_deleted(mesh, machines):
+    alpha = machines.open("alpha")
+    assert add(alpha, "own") == 1 and alpha.ask("backup", path="own.backup")
+    assert alpha.cluster("old_copies") == []
+    alpha.cluster("recover", backup="own.backup")
+    [copy], [path] = alpha.cluster("old_copies"), mesh.dir.glob("alpha/aside-*")
+    assert path.samefile(copy["path"]) and copy["size"] > 0 and copy["time"]
+    fails("ECONFIG", alpha.cluster, "old_copies", delete="log")
+    assert alpha.cluster("old_copies", delete=copy["path"]) == [copy]
+    assert not path.exists() and alpha.cluster("old_copies", delete="all") == []
+
+
 def test_open_sets_data_aside_only_on_request(machines):
     [alpha], bravo = machines.cluster_of(1), machines.open("bravo")
     assert add(bravo, "own") == 1

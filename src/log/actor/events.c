@@ -210,7 +210,8 @@ static void report_failing(struct zn_actor *actor, enum zn_logstore_work work,
     if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
         remedy = "check the disk. The replica will retry the read";
     if (work == ZN_WORK_RESERVE)
-        remedy = "enlarge the disk, or free space on it outside of the data directory. Appends "
+        remedy = "enlarge the disk, delete old copies with `zmqnet cluster old-copies`, or free "
+                 "space on it outside of the data directory. Appends "
                  "fail if a majority of the members runs out of space";
     if (work == ZN_WORK_MOVE && !zn_fault_is_full_disk(fault))
         remedy = "the WAL keeps growing until you fix this error or remove the affected log";

@@ -213,7 +213,8 @@ static void examine_space(struct zn_findings *f, const char *name,
 {
     if (own->short_of_space) {
         ZN_FOUND(f, DISK_FULL, name, true, "The disk of %s is nearly full.", name);
-        ZN_ADVISE(f, "Enlarge it, or free space outside the data directory. Appends fail if a "
+        ZN_ADVISE(f, "Enlarge it, delete old copies with `zmqnet cluster old-copies`, or free "
+                     "space outside the data directory. Appends fail if a "
                      "majority of the members runs out of space.");
     }
     if (own->snapshot_failures > 0) {

@@ -24,7 +24,7 @@
     X(keys, "init|new NAME|show", 1, 2,                                                            \
       "create the keys of a mesh, create one key, or list the keys")                               \
     X(cluster, "OPERATION [ARGUMENT...]", 1, 17,                                                   \
-      "create, invite, join, remove, meet, rotate, grant, revoke or recover")                      \
+      "create, invite, join, remove, meet, rotate, grant, revoke, recover or old-copies")          \
     X(reload, "", 0, 0, "make each replica reload its peers file and its key")                     \
     X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \

@@ -353,7 +353,10 @@ const requests = {
     },
     async cluster({ name, args, options }) {
         const operands = name === "meet" ? [args] : args;
-        return withSnakeCase((await handle.cluster[name](...operands, translate(options))) ?? null);
+        const method = name === "old_copies" ? "oldCopies" : name;
+        return withSnakeCase(
+            (await handle.cluster[method](...operands, translate(options))) ?? null,
+        );
     },
     async gate({ path }) {
         const { Release } = await importInternal("service/release.js");

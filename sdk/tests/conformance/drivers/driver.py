@@ -208,6 +208,8 @@ def plain(value):
         return [plain(item) for item in value]
     if isinstance(value, datetime.datetime):
         return ["time", (value - EPOCH) // MILLISECOND]
+    if isinstance(value, pathlib.Path):
+        return str(value)
     return ["bytes", value.hex()] if isinstance(value, bytes) else value
 
 

@@ -2,6 +2,7 @@
 /* `zmqnet cluster`: the operations of zmqnet_cluster.h, for the running machine in --data. */
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/units.h"
 #include "disk/files/creation.h"
@@ -132,6 +133,38 @@ static int recover(struct invocation *call)
     return rc;
 }
 
+static void put_old_copy(const struct zmqnet_old_copy *copy, void *arg)
+{
+    struct invocation *call = arg;
+    const time_t at = (time_t)(copy->time_us / ZN_SECOND);
+    struct tm tm;
+    char utc[32];
+    strftime(utc, sizeof utc, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&at, &tm));
+    if (call->o->json)
+        zn_json_add(&call->out, "{'path':%s,'bytes':%ju,'time_us':%ju}", copy->path,
+                    (uintmax_t)copy->bytes, (uintmax_t)copy->time_us);
+    else
+        zn_text_printf(&call->out, "%s%s  %8.1f MiB  %s\n", call->args_n > 0 ? "deleted  " : "",
+                       utc, (double)copy->bytes / (1 << 20), copy->path);
+}
+
+static int old_copies(struct invocation *call)
+{
+    const bool deletes = call->args_n > 0;
+    if (deletes && (call->args_n != 2 || strcmp(call->args[0], "delete") != 0))
+        zn_command_fail(call->o, ZN_PROBLEM_USAGE, "to list the copies, omit the arguments",
+                        "the usage is: zmqnet cluster old-copies delete all|PATH --data DIR");
+    if (call->o->json)
+        zn_json_add(&call->out, "%s:[", deletes ? "deleted" : "copies");
+    int rc = zmqnet_cluster_old_copies(call->o->data, deletes ? call->args[1] : nullptr,
+                                       put_old_copy, call, &call->diag);
+    if (call->o->json)
+        zn_json_add(&call->out, "]");
+    if (call->out.n == 0)
+        TELL(call, "there are no old copies\n");
+    return rc;
+}
+
 static const struct operation {
     const char *name, *args;
     int args_min, args_max;
@@ -146,6 +179,7 @@ static const struct operation {
     {"grant", " NAME FILE", 2, 2, grant},
     {"revoke", " NAME", 1, 1, revoke_client},
     {"recover", " [BACKUP]", 0, 1, recover},
+    {"old-copies", " [delete all|PATH]", 0, 2, old_copies},
 };
 
 #define OPERATIONS_N (sizeof operations / sizeof *operations)

@@ -54,8 +54,10 @@ static void put_result(const struct zn_log_removal *removal, bool is_shard, stru
     zn_text_add(out, "\n");
     if (removal->aside_id != 0)
         zn_text_printf(out,
-                       "Its files are now in %s/removed-%" PRIu64 "-*, which you may delete.\n",
-                       removal->path, removal->aside_id);
+                       "Its files are now in %s/removed-%" PRIu64
+                       "-*. To list or delete them, run: "
+                       "zmqnet cluster old-copies --data %s\n",
+                       removal->path, removal->aside_id, ZN_QUOTED_PATH(removal->path));
 }
 
 static void put_next_step(const struct zn_log_removal *removal, bool is_shard, struct zn_text *out)
