@@ -17,7 +17,7 @@ class Reachable(Counters):
 
     def begin_waiting(self, name):
         self.begin(name)
-        self.reports("not_set_up", name, "cluster create", True, self.health_at(name))
+        self.reports("not_set_up", None, "cluster create", True, self.health_at(name))
         assert self.at(name, "send", "--ordered", "-t", "300ms", "next").code != 0
 
     def lose_disk(self, name):
