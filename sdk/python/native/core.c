@@ -305,13 +305,15 @@ static PyObject *driver_finish(struct driver *self, PyObject *args)
     uint64_t number;
     if (!read_outcome(args, &number, &outcome))
         return NULL;
-    zn_service_driver_finish(self->driver, number, &outcome);
+    if (self->driver) /* an attempt that was interrupted may outlast the driver */
+        zn_service_driver_finish(self->driver, number, &outcome);
     Py_RETURN_NONE;
 }
 
 static PyObject *begin_stop(struct driver *self, PyObject *unused)
 {
-    zn_service_driver_begin_stop(self->driver);
+    if (self->driver)
+        zn_service_driver_begin_stop(self->driver);
     Py_RETURN_NONE;
 }
 
@@ -324,6 +326,15 @@ static PyObject *await_stop(struct driver *self, PyObject *unused)
 static PyObject *driver_detach(struct driver *self, PyObject *unused)
 {
     PY_BLOCKING(zn_service_driver_detach(self->driver));
+    Py_RETURN_NONE;
+}
+
+static PyObject *driver_close(struct driver *self, PyObject *unused)
+{
+    struct zn_service_driver *driver = self->driver;
+    self->driver = nullptr;
+    self->is_attached = false;
+    PY_BLOCKING(zn_service_driver_close(&driver));
     Py_RETURN_NONE;
 }
 
@@ -487,6 +498,7 @@ bool py_add_core(PyObject *module)
         PY_METHOD("begin_stop", begin_stop, METH_NOARGS),
         PY_METHOD("await_stop", await_stop, METH_NOARGS),
         PY_METHOD("detach", driver_detach, METH_NOARGS),
+        PY_METHOD("close", driver_close, METH_NOARGS),
         {0},
     };
     static PyMethodDef world_methods[] = {

@@ -436,3 +436,38 @@ with zmqnet.open(release(3), **place("alpha")) as shop:
     assert shop.call(Shop.sell) == 1
 """
     passes(mesh, program)
+
+
+def test_a_recovery_frees_the_old_store_without_the_garbage_collector(mesh):
+    program = """
+import ctypes, dataclasses, gc
+
+@dataclasses.dataclass
+class Archive:
+    pages: zmqnet.Table[int, str] = zmqnet.table()
+
+    @zmqnet.command
+    def put(self, n: int) -> None:
+        self.pages[n] = "x" * 200_000
+
+class Statistics(ctypes.Structure):
+    _fields_ = [(name, ctypes.c_size_t) for name in "a b c d mapped e f used g h".split()]
+
+def allocated_mb():
+    libc = ctypes.CDLL(None)
+    libc.mallinfo2.restype = Statistics
+    statistics = libc.mallinfo2()
+    return (statistics.mapped + statistics.used) / 1e6
+
+gc.disable()
+with zmqnet.open(Archive, **place("alpha")) as archive:
+    for n in range(50):
+        archive.call(Archive.put, n)
+    archive.client.backup("archive.backup")
+    sizes = []
+    for _ in range(4):
+        archive.cluster.recover("archive.backup")
+        sizes.append(allocated_mb())
+    assert sizes[-1] - sizes[0] < 15, sizes  # the store has 10 MB
+"""
+    passes(mesh, program)

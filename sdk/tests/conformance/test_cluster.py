@@ -439,6 +439,21 @@ def test_a_machine_recovers_while_open_still_waits_for_a_majority(machines):
     assert add(alpha, "rum") == 2
 
 
+def test_a_recovery_ends_the_threads_of_the_replica_that_it_replaces(machines):
+    [alpha] = machines.cluster_of(1)
+    alpha.ask("backup", path="last.backup")
+
+    def threads_n():
+        return len(os.listdir(f"/proc/{alpha.proc.pid}/task"))
+
+    counts = []
+    for _ in range(5):
+        alpha.cluster("recover", backup="last.backup", timeout=120)
+        assert add(alpha, "rum") == 2
+        counts.append(threads_n())
+    wait_until(lambda: threads_n() < counts[0] + 3, 30, f"the threads do not grow: {counts}")
+
+
 def test_a_recovery_from_a_backup_keeps_the_clients(machines):
     [alpha] = machines.cluster_of(1)
     assert alpha.ask("backup", path="last.backup")

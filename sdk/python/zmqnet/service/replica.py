@@ -350,6 +350,9 @@ class RunningService:
     def close(self) -> None:
         self._watchdog.close()
         self._executor.close()
+        # The driver has a thread, and shares the records of the store. The garbage collector knows
+        # of neither, so it may not free the driver for hours.
+        self.log.driver.close()
 
     def tend(self) -> None:
         """As RunningReplica.tend()."""
