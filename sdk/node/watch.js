@@ -6,20 +6,16 @@
  * replicas have no room degrades to polling.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { addon } from "./addon.cjs";
 import { Refused, Unchanged } from "./errors.js";
 import { callsOf } from "./handle.js";
 
 const HOLD_MS = 30000; // the timeout of each blocking query
 const RETRY_MS = 500;
 
-const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL", "ECONFLICT", "ECLUSTER"];
 const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
-const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT", "STRANGER"];
-/* Waiting does not cure a wrong key, and a call that was in two crashes may cause further ones. */
-const FINAL_CAUSES = [...WRONG_KEYS, "CRASHED"];
 
-export const isOutage = ({ kind, receipt }) =>
-    OUTAGES.includes(kind) && !FINAL_CAUSES.includes(receipt?.cause);
+export const isOutage = ({ status, receipt }) => addon.isOutage(status, receipt?.cause);
 
 /* Not just a generator, whose return() would wait behind a next() until the answer changes. */
 export class Watch {

@@ -68,6 +68,8 @@
     X(sandbox_call, sandboxCall)       /* release, handlers, body, authority, isCommand */         \
     X(sandbox_advance, sandboxAdvance) /* release, handlers, endUs */                              \
     X(sandbox_finish, sandboxFinish)   /* release, handlers, number, outcome */                    \
+    /* structs.c */                                                                                \
+    X(is_outage, isOutage) /* status, the name of a cause */                                       \
     /* keys.c */                                                                                   \
     X(key_part, keyPart) /* kind, a Buffer or a string, isDescending */                            \
     /* cron.c; the texts are Buffers */                                                            \

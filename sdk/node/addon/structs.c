@@ -2,9 +2,12 @@
 #include "structs.h"
 
 #include <inttypes.h>
+#include <string.h>
 
+#include "addon.h"
 #include "mesh/peers/peers.h"
 #include "mesh/wire/status_fields.h"
+#include "tools/text/problem.h"
 
 #define ID_TEXT_MAX 64 /* also of a retry token */
 
@@ -71,6 +74,19 @@ void js_set_cause(napi_env env, napi_value object, enum zmqnet_cause cause)
 {
     js_set(env, object, "cause", js_text(env, cause_name((int)cause)));
     js_set(env, object, "why", js_text(env, zmqnet_cause_text(cause)));
+}
+
+napi_value addon_is_outage(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    const char *given = JS_TO_TEXT(env, arguments.at[1]);
+    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+#define MATCH(name, value, text)                                                                   \
+    if (given && strcmp(given, #name) == 0)                                                        \
+        cause = value;
+    ZMQNET_CAUSES(MATCH)
+#undef MATCH
+    return js_bool(env, zn_problem_is_outage(js_to_int(env, arguments.at[0]), cause));
 }
 
 napi_value js_errors(napi_env env)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#include "tools/text/problem.h"
+
 #include "zmqnet_service.h"
 
 #define CONSTANT(name) #name, ZMQNET_##name
@@ -83,6 +85,22 @@ static PyObject *cause_text(PyObject *module, PyObject *args)
     return PyArg_ParseTuple(args, "I", &cause) ? py_text(zmqnet_cause_text(cause)) : NULL;
 }
 
+/* is_outage(status, why). `why` is the text of a cause, because a Receipt keeps only that. */
+static PyObject *is_outage(PyObject *module, PyObject *args)
+{
+    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+    const char *why;
+    int status;
+    if (!PyArg_ParseTuple(args, "is", &status, &why))
+        return nullptr;
+#define MATCH(name, value, text)                                                                   \
+    if (strcmp(why, text) == 0)                                                                    \
+        cause = value;
+    ZMQNET_CAUSES(MATCH)
+#undef MATCH
+    return PyBool_FromLong(zn_problem_is_outage(status, cause));
+}
+
 static PyObject *counter_text(PyObject *module, PyObject *args)
 {
     const char *name;
@@ -107,6 +125,7 @@ PyMODINIT_FUNC PyInit__native(void)
         PY_METHOD("error_name", error_name, METH_VARARGS),
         PY_METHOD("error_text", error_text, METH_VARARGS),
         PY_METHOD("cause_text", cause_text, METH_VARARGS),
+        PY_METHOD("is_outage", is_outage, METH_VARARGS),
         PY_METHOD("counter_text", counter_text, METH_VARARGS),
         PY_METHOD("in_callback", in_callback, METH_NOARGS),
         PY_METHOD("save_version", save_version, METH_NOARGS),

@@ -13,20 +13,16 @@ from . import _native as lib
 from ._calls import Call, Calls
 from ._handle import Handle
 from ._threads import Mailbox
-from .results import Error, Refused, Result, Unchanged, cause_text
+from .results import Error, Refused, Result, Unchanged
 
 HOLD_SECONDS = 30.0  # the timeout of each blocking query
 RETRY_SECONDS = 0.5
 
-OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL, lib.ECONFLICT, lib.ECLUSTER)
 IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
-WRONG_KEYS = (*range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1), lib.CAUSE_STRANGER)
-# Waiting does not cure a wrong key, and a call that was in two crashes may cause further ones.
-FINAL_CAUSES = {cause_text(cause) for cause in (*WRONG_KEYS, lib.CAUSE_CRASHED)}
 
 
 def is_outage(error: Error) -> bool:
-    return error.status in OUTAGES and not (error.receipt and error.receipt.why in FINAL_CAUSES)
+    return lib.is_outage(error.status, error.receipt.why if error.receipt else "")
 
 
 class Watch:

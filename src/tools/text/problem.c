@@ -85,6 +85,22 @@ enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause caus
     return zn_problem_kind_of(zmqnet_code);
 }
 
+bool zn_problem_is_outage(int zmqnet_code, enum zmqnet_cause cause)
+{
+    /* Waiting does not cure a wrong key, and a call that was in two crashes may cause more. */
+    if (zn_cause_is_security(cause) || cause == ZMQNET_CAUSE_CRASHED)
+        return false;
+    switch (zmqnet_code) {
+    case ZMQNET_ENEVERSENT:
+    case ZMQNET_EUNKNOWN:
+    case ZMQNET_ENOLEADER:
+    case ZMQNET_EFULL:
+    case ZMQNET_ECONFLICT:
+    case ZMQNET_ECLUSTER: return true;
+    default: return false;
+    }
+}
+
 const char *zn_problem_code(enum zn_problem_kind kind) { return kinds[kind].code; }
 unsigned zn_problem_http(enum zn_problem_kind kind) { return kinds[kind].http; }
 

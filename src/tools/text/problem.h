@@ -67,6 +67,8 @@ enum zn_problem_kind zn_problem_kind_of(int zmqnet_code);
 /* Like zn_problem_kind_of(), for an unreachable replica. Returns ZN_PROBLEM_SECURITY if the cause
  * concerns keys. */
 enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause cause);
+/* Returns whether a call that has failed in this way may succeed later, without anybody's help. */
+bool zn_problem_is_outage(int zmqnet_code, enum zmqnet_cause cause);
 /* Returns the JSON code of a kind, such as "no_quorum". */
 const char *zn_problem_code(enum zn_problem_kind kind);
 unsigned zn_problem_http(enum zn_problem_kind kind);

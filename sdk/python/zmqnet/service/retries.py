@@ -7,10 +7,9 @@ import queue
 from .. import _native as lib
 from .._threads import Mailbox
 from ..results import Error, Unknown
-from ..watch import FINAL_CAUSES, OUTAGES
+from ..watch import is_outage
 
 PAUSE_SECONDS = 0.05  # between two tries
-TRANSIENT = (*OUTAGES, lib.EAPPLY, lib.ECLOSED)
 
 
 def pause(seconds: float) -> None:
@@ -20,8 +19,10 @@ def pause(seconds: float) -> None:
 
 def is_transient(error: Error, is_command: bool) -> bool:
     """Whether another try is safe, and may succeed."""
-    if error.receipt and error.receipt.why in FINAL_CAUSES:
+    if (
+        isinstance(error, Unknown)
+        and is_command
+        and not getattr(error.receipt, "retry_token", None)
+    ):
         return False
-    if isinstance(error, Unknown) and is_command:
-        return bool(getattr(error.receipt, "retry_token", None))
-    return error.status in TRANSIENT
+    return is_outage(error) or error.status in (lib.EAPPLY, lib.ECLOSED)

@@ -145,17 +145,8 @@ static int report_failure(const struct asker *a)
 
 static bool is_transient(const zmqnet_result *r)
 {
-    switch (r->status) {
-    case ZMQNET_ENEVERSENT: return zn_problem_kind_for(r->status, r->cause) != ZN_PROBLEM_SECURITY;
-    case ZMQNET_EUNKNOWN: return r->cause != ZMQNET_CAUSE_CRASHED;
-    case ZMQNET_ENOLEADER:
-    case ZMQNET_EFULL:
-    case ZMQNET_ECONFLICT:
-    case ZMQNET_ECLUSTER:
-    case ZMQNET_EDIVERGED:
-    case ZMQNET_EAPPLY: return true;
-    default: return false;
-    }
+    return zn_problem_is_outage(r->status, r->cause) || r->status == ZMQNET_EDIVERGED ||
+           r->status == ZMQNET_EAPPLY;
 }
 
 /* With ordinary queries: a blocking one would not show the end of the outage before its timeout. */
