@@ -110,6 +110,18 @@ int zn_fs_fstat(int fd, struct stat *attributes) { return fstat(fd, attributes);
 
 int zn_fs_lock(int fd) { return flock(fd, LOCK_EX | LOCK_NB); }
 
+int zn_fs_lock_byte(int fd, uint64_t offset, short type)
+{
+    struct flock lock = {.l_type = type, .l_start = (off_t)offset, .l_len = 1};
+    return fcntl(fd, F_OFD_SETLK, &lock);
+}
+
+int zn_fs_is_locked(int fd, uint64_t offset, uint64_t bytes)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_start = (off_t)offset, .l_len = (off_t)bytes};
+    return fcntl(fd, F_OFD_GETLK, &lock) != 0 ? -1 : lock.l_type != F_UNLCK;
+}
+
 int zn_fs_clear_direct(int fd)
 {
     int flags = fcntl(fd, F_GETFL);

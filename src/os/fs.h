@@ -33,6 +33,10 @@ int zn_fs_ftruncate(int fd, uint64_t bytes);
 int zn_fs_fstat(int fd, struct stat *attributes);
 /* flock() with LOCK_EX and LOCK_NB. */
 int zn_fs_lock(int fd);
+/* fcntl() with F_OFD_SETLK. `type` is F_RDLCK, F_WRLCK or F_UNLCK. */
+int zn_fs_lock_byte(int fd, uint64_t offset, short type);
+/* fcntl() with F_OFD_GETLK. Returns 1 if another open file has a lock in the range, 0, or -1. */
+int zn_fs_is_locked(int fd, uint64_t offset, uint64_t bytes);
 /* fcntl() that clears O_DIRECT. Fails with EINVAL if that is not set. */
 int zn_fs_clear_direct(int fd);
 /* posix_fadvise() with POSIX_FADV_DONTNEED, for the whole file. Only a hint. */

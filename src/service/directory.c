@@ -59,6 +59,16 @@ static void list_logs(const char *dir, const char *subdirectory, struct zn_catal
     (void)zn_machine_list_logs(zn_path_in(dir, subdirectory).text, stored, &unread);
 }
 
+void zn_service_list_stored(const char *dir, struct zn_service_names *stored)
+{
+    struct zn_catalog catalog;
+    list_logs(dir, "log", &catalog);
+    stored->n = 0;
+    ZN_EACH_LOG (row, &catalog)
+        if (stored->n < ZN_RAFT_LOGS_MAX)
+            stpcpy(stored->at[stored->n++], row->name);
+}
+
 /* ---- the default directory ---- */
 
 static void name_directory(char name[DIRECTORY_NAME_MAX], const char *service)
@@ -173,16 +183,15 @@ static int fail_at_file(const char *dir, const char *name, int error, struct zmq
                                  name[0] ? "/" : "", name, strerror(error), zn_fault_remedy(error));
 }
 
-int zn_service_make_directory(const char *dir, struct zmqnet_diag *diag)
+int zn_service_open_locks(const char *dir, int *fd, struct zmqnet_diag *diag)
 {
     int dir_fd = -1;
     if (zn_machine_make_directory(dir) == 0)
         dir_fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
     if (dir_fd < 0)
         return fail_at_file(dir, "", errno, diag);
-    int fd = zn_io_open_lock(dir_fd, ZN_WORKERS_LOCK);
-    int rc = fd < 0 ? fail_at_file(dir, ZN_WORKERS_LOCK, errno, diag) : 0;
-    zn_fs_close(&fd);
+    *fd = zn_io_open_lock(dir_fd, ZN_WORKERS_LOCK);
+    int rc = *fd < 0 ? fail_at_file(dir, ZN_WORKERS_LOCK, errno, diag) : 0;
     zn_fs_close(&dir_fd);
     return rc;
 }

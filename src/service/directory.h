@@ -29,6 +29,9 @@ int zn_service_names_add(struct zn_service_names *names, const char *name,
 int zn_service_path(char path[PATH_MAX], const char *dir, const char *name,
                     struct zmqnet_diag *diag);
 
+/* Lists the services of which the directory has data. */
+void zn_service_list_stored(const char *dir, struct zn_service_names *stored);
+
 /* Finds the default directory, in the working directory. A new one is named after the first
  * service. An existing one may be named after any service that it stores, because reordering,
  * adding or removing a service must not leave the data behind. */
@@ -42,8 +45,8 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
 
 /* ---- the files of the packages ---- */
 
-/* Creates the directory and ZN_WORKERS_LOCK in it, unless they exist. */
-[[nodiscard]] int zn_service_make_directory(const char *dir, struct zmqnet_diag *diag);
+/* Opens ZN_WORKERS_LOCK. Creates that file and the directory, unless they exist. */
+[[nodiscard]] int zn_service_open_locks(const char *dir, int *fd, struct zmqnet_diag *diag);
 
 /* Replaces a file in the directory. A reader sees the old text or the new one, but the file is not
  * synced. On a full disk, the file is overwritten in place, and padded with spaces. A replica must

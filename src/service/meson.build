@@ -4,6 +4,7 @@ sources = {
   'backup.c': ['cold'],
   'directory.c': ['cold'],
   'driver.c': [],
+  'election.c': ['cold'],
   'host.c': ['cold'],
   'open.c': ['cold'],
   'operator.c': ['cold'],

@@ -7,6 +7,7 @@
  * Each file of this layer calls only files further down:
  *
  *   open.c       opens, runs and closes a service in C
+ *   election.c   elects the worker of a package that runs the replica
  *   host.c       decides when a replica is opened, and what each failure leads to
  *   pool.c       the threads that run the tasks of a service in C
  *   driver.c     connects the service core (core/) to a log

@@ -94,13 +94,16 @@
     X(check_export_path, checkExportPath) /* path: throws if it is another kind of file */         \
     X(dissolve_machine, dissolveMachine)  /* directory */                                          \
     X(check_directory, checkDirectory)    /* directory, services */                                \
-    X(make_directory, makeDirectory)      /* directory */                                          \
-    X(write_file, writeFile)              /* directory, name, buffer */                            \
+    X(stored_services, storedServices)    /* directory */                                          \
     /* cluster.c; done(status, the result or the text of the error) follows */                     \
     X(operate, operate) /* operation, values, done */                                              \
-    /* locks.c */                                                                                  \
-    X(set_lock, setLock)   /* fd, byte, kind */                                                    \
-    X(is_locked, isLocked) /* fd, byte */                                                          \
+    /* election.c */                                                                               \
+    X(new_election, newElection)       /* waits, hasToken */                                       \
+    X(stand, stand)                    /* election, candidate */                                   \
+    X(has_predecessor, hasPredecessor) /* election */                                              \
+    X(step, step)         /* election, facts; `schemas` is a Buffer that ends with NUL */          \
+    X(withdraw, withdraw) /* election */                                                           \
+    X(leave, leave)       /* election */                                                           \
     /* reachable.c */                                                                              \
     X(keep_reachable, keepReachable) /* array, gc, anything that must stay alive */                \
     /* watchdog.c */                                                                               \
@@ -118,5 +121,10 @@
 #define ADDON_DECLARE(name, js_name) napi_value addon_##name(napi_env env, napi_callback_info info);
 ADDON_FUNCTIONS(ADDON_DECLARE)
 #undef ADDON_DECLARE
+
+/* Reads an array with the names of services, which must not be empty. Returns 0 or an error. */
+struct zn_service_names;
+int js_to_services(napi_env env, napi_value array, struct zn_service_names *names,
+                   struct zmqnet_diag *diag);
 
 #endif

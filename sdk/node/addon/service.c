@@ -30,8 +30,8 @@ static napi_value text_or_undefined(napi_env env, const char *text)
     return text && text[0] ? js_text(env, text) : js_undefined(env);
 }
 
-static int to_names(napi_env env, napi_value array, struct zn_service_names *names,
-                    struct zmqnet_diag *diag)
+int js_to_services(napi_env env, napi_value array, struct zn_service_names *names,
+                   struct zmqnet_diag *diag)
 {
     uint32_t n = 0;
     napi_get_array_length(env, array, &n);
@@ -69,7 +69,7 @@ napi_value addon_find_settings(napi_env env, napi_callback_info info)
         .services = &services,
     };
     char **variables = to_variables(env, arguments.at[2]);
-    int rc = variables ? to_names(env, arguments.at[0], &services, &diag) : ZMQNET_ENOMEM;
+    int rc = variables ? js_to_services(env, arguments.at[0], &services, &diag) : ZMQNET_ENOMEM;
     if (rc == 0)
         rc = zn_service_find_settings(&found, &given, variables, &diag);
     free(variables);
@@ -132,7 +132,7 @@ napi_value addon_check_directory(napi_env env, napi_callback_info info)
     struct zn_service_names services;
     struct zmqnet_diag diag = {0};
     const char *dir = JS_TO_TEXT(env, arguments.at[0]);
-    int rc = dir ? to_names(env, arguments.at[1], &services, &diag) : ZMQNET_EINVAL;
+    int rc = dir ? js_to_services(env, arguments.at[1], &services, &diag) : ZMQNET_EINVAL;
     if (rc == 0)
         rc = zn_service_check_directory(dir, &services, &diag);
     return js_check(env, rc, diag.text);
@@ -146,24 +146,16 @@ napi_value addon_dissolve_machine(napi_env env, napi_callback_info info)
     return NULL;
 }
 
-napi_value addon_make_directory(napi_env env, napi_callback_info info)
+napi_value addon_stored_services(napi_env env, napi_callback_info info)
 {
-    struct zmqnet_diag diag = {0};
+    struct zn_service_names stored = {};
     const char *dir = JS_TO_TEXT(env, js_arguments(env, info).at[0]);
-    return js_check(env, dir ? zn_service_make_directory(dir, &diag) : ZMQNET_EINVAL, diag.text);
-}
-
-napi_value addon_write_file(napi_env env, napi_callback_info info)
-{
-    struct js_arguments arguments = js_arguments(env, info);
-    struct zmqnet_diag diag = {0};
-    const char *dir = JS_TO_TEXT(env, arguments.at[0]);
-    const char *name = JS_TO_TEXT(env, arguments.at[1]);
-    const struct js_span text = js_to_span(env, arguments.at[2]);
-    int rc = ZMQNET_EINVAL;
-    if (dir && name)
-        rc = zn_service_write_file(dir, name, (const char *)text.data, text.bytes, &diag);
-    return js_check(env, rc, diag.text);
+    if (dir)
+        zn_service_list_stored(dir, &stored);
+    napi_value names = js_array(env);
+    for (size_t i = 0; i < stored.n; i++)
+        js_set_at(env, names, i, js_text(env, stored.at[i]));
+    return names;
 }
 
 napi_value addon_check_export_path(napi_env env, napi_callback_info info)

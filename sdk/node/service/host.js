@@ -6,10 +6,16 @@
  * All calls go through a client, also in the process that is the replica. So their retries, with
  * the retry tokens that make them count once, outlast any number of takeovers. The client reaches
  * that replica through the socket in the data directory, and the other replicas over the network.
+ *
+ * The library decides what happens next (src/service/election.h). This module supplies the facts
+ * that only Node.js knows, and carries out the actions.
  */
+import cluster from "node:cluster";
 import { createHash } from "node:crypto";
-import { statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isMainThread } from "node:worker_threads";
 import { addon } from "../addon.cjs";
 import { AUTHORITIES } from "../arguments.js";
 import { Cluster } from "../cluster.js";
@@ -18,26 +24,23 @@ import { explain } from "../explain.js";
 import { Client, readPeers } from "../nodes.js";
 import { isOutage } from "../watch.js";
 import { read } from "./calls.js";
-import { Election, SEVERAL, servicesIn, titleOf } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
+import { programName } from "./program.js";
 import { suspectsOf } from "./renames.js";
 import { ASK_MS, RunningReplica, STARTING } from "./replica.js";
-import { merge, misfit } from "./schema.js";
+import { merge, misfit, own } from "./schema.js";
 
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
-const RETRY_MS = 2000; // after a failure of the replica
 const JOB_RETRY_MS = 1000;
-const FIRST_REPORT_MS = 2000; // of what open() waits for
-const REPORT_MS = 5000;
 const RESTART_MS = 10000; // how long a client without a peers file waits for the local replica
-const HEALTH_MS = 1000; // between two health reports during that wait
-const START_MS = 2000; // for which health() waits until this process has started its replica
+const HEALTH_MS = 1000; // between two health reports while the service is not ready
+const START_MS = 2000; // for which health() waits until a worker has started the replica
 const REMEDIES_MAX = 3; // in one log line
 const UNFIT_CODES = ["migration_failed", "release_refused"];
-const TRANSIENT = ["EADDRINUSE", "EADDR", "ESYSTEM", "ENOFILE"]; // errors of a replica's start
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
+const identity = (value) => value;
 
 /* Only the replica that runs in the directory knows whether a suspected rename would hide data. If
  * it does not answer, the rollout decides. */
@@ -68,15 +71,17 @@ export class Host {
     #name;
     #programs;
     #settings;
-    #election; // undefined: only a client
+    #election;
+    #last = { isStarting: true }; // the results of its last step
     #replica; // undefined: the replica does not run here
     #isReady = false; // it has been, and then stays so
-    #waitsFor = STARTING; // what only this process knows about the wait
-    #hasCompeted = false; // it has started the replica, or has found that it must not
+    #hasStarted = false; // the replica has been open in some worker, or none may open it
+    #isServed = false; // for a client: the service has answered
+    #clientError = ""; // or why it has not
     #health; // the last report during the wait
-    #failure; // of a startup that open() has not waited for
+    #healthAt = performance.now() + HEALTH_MS;
+    #failure; // of the startup
     #peersStamp;
-    #token; // of the option `join`, until it is no longer needed
     /* Of whileLeading(): { program, job, leadership, done }, the last two of its latest run. */
     #jobs = [];
     #closing = new AbortController();
@@ -89,9 +94,9 @@ export class Host {
         this.#name = services.map(({ definition }) => definition.name).join(", ");
         this.#programs = services.map(({ program }) => program);
         this.#settings = settings;
-        this.#token = settings.join;
+        this.#election = addon.newElection(settings.waits, Boolean(settings.join));
         for (const service of services) {
-            service.whyNoReplica = () => this.#election?.whyNot;
+            service.whyNoReplica = () => this.#last.whyNot;
             if (!settings.waits) service.mustWait = (isLate) => this.#mustWait(isLate);
         }
     }
@@ -105,32 +110,44 @@ export class Host {
     }
 
     async open() {
+        const { waits, readyTimeout = Infinity } = this.#settings;
         try {
             await this.#enter();
-            if (this.#settings.waits) await this.#becomeReady(this.#settings.readyTimeout);
+            const deadline = performance.now() + readyTimeout;
+            while (waits) {
+                await this.#turn();
+                if (this.#failure) throw this.#failure;
+                if (this.#isReady) break;
+                if (performance.now() > deadline) throw this.#notReady();
+                await pause(OPENING_POLL_MS);
+            }
         } catch (error) {
-            await this.#resign();
             await this.#leave();
+            await this.#disconnect();
             throw error;
         }
         this.#running = this.#run();
     }
 
-    /* Right after `wait: false`, this process may be about to start the replica. */
+    /* Right after `wait: false`, a worker may be about to start the replica. */
     async awaitStart(timeout = START_MS) {
         const until = performance.now() + timeout;
-        while (this.#election && !this.#hasCompeted && !this.#failure && performance.now() < until)
+        while (candidates.has(this) && !this.#hasStarted && performance.now() < until)
             await pause(OPENING_POLL_MS);
         if (this.#failure) throw this.#failure;
     }
 
-    /* Of one service, or of all. The replica is asked if it runs here, because only the replica can
-     * report on itself after it was removed from the peers file. */
+    /* Of one service, or of all. */
     async health(log, timeout) {
         await this.awaitStart(timeout); // or the report would ask a person to start the replica
-        // The replica fails only if it is just stopping.
-        const own = await this.#replica?.health({ log, timeout }).catch(() => undefined);
-        return own ?? this.#services[0].client.health({ log, timeout });
+        return this.#askHealth(log, timeout);
+    }
+
+    /* The replica is asked if it runs here, because only the replica can report on itself after it
+     * was removed from the peers file. It fails only if it is just stopping. */
+    async #askHealth(log, timeout) {
+        const report = await this.#replica?.health({ log, timeout }).catch(() => undefined);
+        return report ?? this.#services[0].client.health({ log, timeout });
     }
 
     /* Whether a call must wait for the startup. Throws if the call cannot wait any longer. */
@@ -145,7 +162,8 @@ export class Host {
      * report decides, because a worker that does not run the replica has no other source. */
     #forwardsCalls() {
         if (!this.#health || this.#health.verdict === "unavailable") return false;
-        const name = this.#settings.isManaged ? this.#election?.publishedName : this.#settings.name;
+        const isRenamable = this.#settings.isManaged && candidates.has(this);
+        const name = isRenamable ? this.#read("machine.json") : this.#settings.name;
         return this.#health.problems.some(
             ({ code, machine }) => UNFIT_CODES.includes(code) && machine === name,
         );
@@ -154,7 +172,7 @@ export class Host {
     /* The message has no remedy, because the users of a product may see it. */
     #notReady() {
         const health = this.#health;
-        let text = this.#waitsFor;
+        let text = this.#waitsFor();
         if (health && health.verdict !== "healthy")
             text =
                 text === STARTING || health.summary.includes(text)
@@ -162,6 +180,16 @@ export class Host {
                     : `${health.summary} (${text})`;
         const error = errorOf(STATUS.ENOLEADER, `${this.#name} is not ready: ${text}`);
         return Object.assign(error, { health });
+    }
+
+    /* What only this process knows about the wait. */
+    #waitsFor() {
+        if (this.#replica) return this.#replica.waitsFor;
+        if (!candidates.has(this))
+            return `this process is only a client of ${this.#settings.peers}${this.#clientError}`;
+        if (this.#last.isStarting) return STARTING;
+        const why = this.#last.whyNot || "another worker runs the replica";
+        return `it is waiting for its replica, because ${why}`;
     }
 
     close() {
@@ -179,20 +207,29 @@ export class Host {
     async #enter() {
         const { peers, name, directory, isManaged, isCandidate, asksForPeers } = this.#settings;
         // The removal of an unlisted member may need its vote. Only the log knows its members.
-        const mayBeMember = isCandidate && servicesIn(directory).length > 0;
+        const mayBeMember = isCandidate && addon.storedServices(directory).length > 0;
         // Before anything is created.
         if (!isManaged && !asksForPeers && !mayBeMember) checkListed(peers, name);
         if (isCandidate) this.#checkNeighbours();
         if (isManaged || isCandidate) addon.checkDirectory(directory, this.#programs);
-        if (isCandidate) this.#election = new Election(directory, codeOf(this.#services));
+        if (isCandidate)
+            addon.stand(this.#election, {
+                ...codeOf(this.#services),
+                directory,
+                name,
+                services: this.#programs,
+                isThread: !isMainThread,
+                isOfCluster: cluster.isWorker,
+            });
         this.#peersStamp = stampOf(peers);
         for (const service of this.#services)
             service.client = await connect(this.#settings, service.program);
         if (!isCandidate) return;
         // Refuse a definition before it takes the replica away from a running release. The replica
         // checks again, because this copy of the schema may be out of date.
+        const record = addon.hasPredecessor(this.#election) && this.#read("replica.json");
         for (const { definition, program } of this.#services) {
-            const last = this.#election.schemaOfPredecessor(program);
+            const last = own(record?.schemas ?? {}, program);
             if (last?.version > definition.version) throw outdated(definition, last.version);
             if (last?.version !== definition.version) continue;
             merge(definition, last);
@@ -200,9 +237,18 @@ export class Host {
             const refusal = await askForRefusal(definition, program, directory);
             if (refusal) throw misfit(refusal);
         }
-        await this.#election.enter(name ?? "", this.#programs);
         this.#checkNeighbours(); // another open() may have entered meanwhile
         candidates.add(this);
+    }
+
+    /* A file of the election, or undefined if it is missing or torn. */
+    #read(name) {
+        try {
+            return JSON.parse(readFileSync(join(this.#settings.directory, name), "utf8"));
+        } catch (error) {
+            if (error.code === "ENOENT" || error.name === "SyntaxError") return undefined;
+            throw error;
+        }
     }
 
     /* Otherwise the second service would only find that its port is taken. */
@@ -211,70 +257,92 @@ export class Host {
         for (const other of candidates) {
             if (other.#settings.peers !== peers || other.#settings.name !== name) continue;
             if (other.#programs.some((program) => this.#programs.includes(program))) continue;
-            const text = `this process has already opened ${other.#name} as ${titleOf(name)}`;
-            throw errorOf(STATUS.ECONFIG, `${text} of ${peers}. ${SEVERAL}`);
+            throw errorOf(
+                STATUS.ECONFIG,
+                `this process has already opened ${other.#name} as the replica ` +
+                    `${name ? `${name} ` : ""}of ${peers}. To run several services with one ` +
+                    "peers file, open them in one call, as in openAll([Jobs, Rota])",
+            );
         }
     }
 
-    async #becomeReady(timeout = Infinity) {
-        const deadline = performance.now() + timeout;
-        const log = this.#programs.length === 1 ? this.#programs[0] : undefined;
-        let reportAt = performance.now() + FIRST_REPORT_MS;
-        let healthAt = performance.now() + HEALTH_MS;
-        while (!this.#isReady && !this.#closing.signal.aborted) {
-            await this.#turn();
-            if (this.#isReady) return;
-            if (performance.now() > healthAt) {
-                this.#health = await this.health(log, ASK_MS).catch(() => undefined);
-                healthAt = performance.now() + HEALTH_MS;
-            }
-            if (performance.now() > deadline) throw this.#notReady();
-            if (performance.now() > reportAt) {
-                const problems = this.#health?.problems.slice(0, REMEDIES_MAX) ?? [];
-                const remedies = problems.map(({ code, remedy }) => ` [${code}] ${remedy}`);
-                printError(this.#notReady().message + remedies.join(""));
-                reportAt = performance.now() + REPORT_MS;
-            }
-            await pause(OPENING_POLL_MS);
-        }
-    }
-
-    /* A failure of the replica does not end the process, whose calls other replicas may serve. */
     async #run() {
         const { signal } = this.#closing;
-        const ref = this.#election !== undefined;
-        while (!this.#isReady && !signal.aborted) {
-            try {
-                await this.#becomeReady();
-                this.#failure = undefined;
-            } catch (error) {
-                this.#failure = error;
-                printError(`${this.#name}:`, error instanceof MeshError ? error.message : error);
-                // A program that does not wait keeps running, so no supervisor restarts it.
-                if (!TRANSIENT.includes(error.kind)) break;
-                await this.#resign();
-                await pause(RETRY_MS, { signal, ref });
-            }
+        while (!signal.aborted) {
+            await this.#turn();
+            if (this.#last.action === "FAIL" && this.#failure) break;
+            const ref = candidates.has(this) || !this.#isReady;
+            await pause(this.#isReady ? POLL_MS : OPENING_POLL_MS, { signal, ref });
         }
-        while (!signal.aborted && !this.#failure) {
-            try {
-                await this.#turn();
-                await pause(POLL_MS, { signal, ref });
-            } catch (error) {
-                const shown = error instanceof MeshError ? error.message : error;
-                printError(`${this.#name}:`, shown);
-                await this.#resign();
-                await pause(RETRY_MS, { signal, ref });
-            }
-        }
-        await this.#resign();
         await this.#leave();
+        await this.#disconnect();
     }
 
+    /* Steps until the library has nothing more to do. */
     async #turn() {
+        let error = await this.#look().catch(identity);
+        while (!this.isClosed) {
+            error = await this.#step(error);
+            if (this.#last.action === "FAIL" || (this.#last.action === "WAIT" && !error)) return;
+        }
+    }
+
+    async #look() {
         this.#followPeers();
-        if (this.#election) await this.#takePart();
-        else if (!this.#isReady) await this.#askService();
+        if (this.#replica) await this.#replica.tend();
+        else if (!candidates.has(this) && !this.#isReady) await this.#askService();
+        if (!this.#isReady && performance.now() > this.#healthAt) await this.#refreshHealth();
+    }
+
+    /* Takes the failure of the last action, and returns that of the next one. */
+    async #step(error) {
+        const rivals = this.#rivals();
+        const step = (this.#last = addon.step(this.#election, {
+            ...this.#replica?.facts,
+            status: error && (error.status < 0 ? error.status : STATUS.ECLOSED),
+            program: programName(),
+            isSuperseded: rivals.newer.length > 0,
+            supersedes: rivals.all.some((other) => other.isReplica),
+            isServed: this.#isServed,
+        }));
+        if (step.mustWarn)
+            printError(`${this.#name}: this process is only a client, because ${step.whyNot}`);
+        if (step.isReady) [this.#failure, this.#isReady] = [undefined, true];
+        if (step.action === "RETRY" || step.action === "FAIL") {
+            const ofElection = step.status ? errorOf(step.status, step.text) : undefined;
+            return this.#giveUp(error ?? ofElection ?? this.#replica.obstacle);
+        }
+        this.#hasStarted ||= !step.isStarting;
+        return this.#act(step.action).catch(identity);
+    }
+
+    async #act(action) {
+        if (action === "REOPEN" || action === "RESIGN") await this.#stopReplica();
+        if (action === "OPEN" || action === "REOPEN") await this.#startReplica();
+        else if (action === "EXPLAIN") await this.#explainWait();
+        else if (this.#replica?.isReady) this.#startJobs(this.#replica);
+    }
+
+    /* A worker that has been ready does not fail, because other replicas may serve it. */
+    async #giveUp(error) {
+        if (this.#isReady || !this.#settings.waits)
+            printError(`${this.#name}:`, error instanceof MeshError ? error.message : error);
+        if (!this.#isReady) this.#failure = error;
+        this.#hasStarted = true;
+        await (this.#last.action === "FAIL" ? this.#leave() : this.#stopReplica());
+    }
+
+    async #refreshHealth() {
+        const log = this.#programs.length === 1 ? this.#programs[0] : undefined;
+        this.#health = await this.#askHealth(log, ASK_MS).catch(() => undefined);
+        this.#healthAt = performance.now() + HEALTH_MS;
+    }
+
+    async #explainWait() {
+        if (this.#isReady || !this.#health) await this.#refreshHealth();
+        const problems = this.#health?.problems.slice(0, REMEDIES_MAX) ?? [];
+        const remedies = problems.map(({ code, remedy }) => ` [${code}] ${remedy}`);
+        printError(this.#notReady().message + remedies.join(""));
     }
 
     /* `zmqnet reload` reaches only replicas. A client of a managed cluster needs no help. */
@@ -297,22 +365,20 @@ export class Host {
         try {
             const ask = ({ client }) => client.read(SCHEMA_QUERY, { timeout: ASK_MS });
             const results = await Promise.all(this.#services.map(ask));
-            this.#isReady = results.every(({ reply }) => JSON.parse(reply) !== null);
+            this.#isServed = results.every(({ reply }) => JSON.parse(reply) !== null);
         } catch (error) {
             explain(error, { noun: "query", target: this.#programs.join(" or "), isService: true });
             if (error.receipt?.cause === "STRANGER") throw error; // waiting would not help
-            const { peers } = this.#settings;
-            const detail = isOutage(error) ? "" : `: ${error.message}`;
-            this.#waitsFor = `this process is only a client of ${peers}${detail}`;
-            // As in #tend().
+            this.#clientError = isOutage(error) ? "" : `: ${error.message}`;
+            // The program of a fenced machine must be able to show the problem, and to join.
             const isFenced = this.#health?.problems.some(({ code }) => code === "fenced");
-            this.#isReady = Boolean(this.#settings.isManaged && isFenced);
+            this.#isServed = Boolean(this.#settings.isManaged && isFenced);
         }
     }
 
     /* The handles of this thread that compete for the same replica with another definition. A hot
      * reloader defines the service again, and never closes the old handle. */
-    #siblings() {
+    #rivals() {
         const isOurs = (one) =>
             this.#services.some(({ definition }) => definition === one.definition);
         const isRival = (other) =>
@@ -322,70 +388,25 @@ export class Host {
         return { all: all.filter(isRival), newer: all.slice(all.indexOf(this)).filter(isRival) };
     }
 
-    async #takePart() {
-        const election = this.#election;
-        const siblings = this.#siblings();
-        const isEligible = election.isEligible(siblings.newer.length > 0);
-        if (this.#replica && !isEligible) await this.#resign();
-        else if (!this.#replica && isEligible && election.win()) await this.#startReplica();
-        this.#hasCompeted = true;
-
-        if (this.#replica) {
-            await this.#tend(this.#replica);
-        } else if (!this.#isReady) {
-            const why = election.whyNot || "another worker runs the replica";
-            this.#waitsFor = `it is waiting for its replica, because ${why}`;
-            const isAboutToWin = isEligible && siblings.all.some((other) => other.isReplica);
-            this.#isReady = !isAboutToWin && election.isOtherReady(!isEligible);
-        }
-    }
-
     async #startReplica() {
-        const { peers, isManaged } = this.#settings;
-        // A join may have renamed the machine since open() has checked its name.
-        const name = isManaged && this.#isReady ? undefined : this.#settings.name;
-        const settings = { ...this.#settings, name, token: this.#token };
+        if (this.isClosed) return;
+        const { peers, isManaged, join: token } = this.#settings;
+        const name = isManaged && !this.#last.usesName ? undefined : this.#settings.name;
+        const settings = {
+            ...this.#settings,
+            name,
+            token: this.#last.usesToken ? token : undefined,
+        };
         try {
             this.#replica = await RunningReplica.start(this.#services, settings);
         } catch (error) {
             if (!isManaged && error.status === STATUS.ENOPEER) checkListed(peers, name);
-            if (error.status === STATUS.EINVAL) this.#token = undefined; // it may be mistyped
             throw error;
         }
         this.#failure = undefined;
-        if (isManaged) this.#election.publishName(this.#replica.name);
     }
 
-    /* After a join or a recovery. This process stays elected. */
-    async #reopen() {
-        await this.#stopReplica();
-        if (!this.#closing.signal.aborted) await this.#startReplica();
-    }
-
-    async #tend(replica) {
-        try {
-            await replica.tend();
-        } catch (error) {
-            if (error.status === STATUS.EREOPEN) return this.#reopen();
-            // After a takeover, the service must keep running even if this worker's token is bad.
-            this.#token = undefined;
-            throw error;
-        }
-        if (replica.state === "member") this.#token = undefined;
-        // The error helps only if open() reports it, or if another worker takes over. Otherwise
-        // the replica keeps running, so that health() reports the problem and a recovery works.
-        const isOpening = this.#settings.waits && !this.#isReady;
-        if (replica.fatalObstacle && (isOpening || this.#election.hasPredecessor))
-            throw replica.fatalObstacle;
-        // Unless an older worker takes it back, the replica stays, because its vote may be needed.
-        if (!this.#isReady && replica.obstacle && this.#election.hasPredecessor)
-            throw replica.obstacle;
-        this.#waitsFor = replica.waitsFor;
-        // On a fenced machine, the program must be able to show the problem, and to call join().
-        if (!replica.isReady && replica.state !== "fenced") return;
-        this.#election.announce(replica.schemas);
-        this.#isReady = true;
-
+    #startJobs(replica) {
         for (const run of this.#jobs) {
             const { leadership, isLeading } = replica.service(run.program);
             if (!isLeading || run.leadership === leadership) continue;
@@ -397,18 +418,17 @@ export class Host {
     async #stopReplica() {
         const replica = this.#replica;
         this.#replica = undefined;
-        this.#election?.withdraw();
         await replica?.stop().catch((error) => printError(error.message));
     }
 
-    async #resign() {
+    async #leave() {
+        addon.withdraw(this.#election);
         await this.#stopReplica();
-        this.#election?.resign();
+        candidates.delete(this);
+        addon.leave(this.#election);
     }
 
-    async #leave() {
-        candidates.delete(this);
-        this.#election?.leave();
+    async #disconnect() {
         await Promise.all(this.#services.map(({ client }) => client?.close()));
     }
 }

@@ -14,7 +14,7 @@
  *     operator      `service.operator`, and how it shows timers and tasks
  *     cluster       `service.cluster`
  *     host          runs the replica while this worker is elected; the leader's jobs
- *     election      which worker that is: the locks and files in the service's directory
+ *     program       the name of the main script
  *     replica       the running replica: its transactional logs, and how their rollouts stand
  *     tasks         runs the attempts of tasks, as the service core orders
  *

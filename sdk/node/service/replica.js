@@ -98,10 +98,6 @@ export class RunningReplica {
         });
     }
 
-    get name() {
-        return this.#replica.name;
-    }
-
     service(name) {
         return this.#services.find((service) => service.name === name);
     }
@@ -112,18 +108,23 @@ export class RunningReplica {
 
     /* An error if a release cannot execute, although the replica can keep running. */
     get obstacle() {
-        return this.#services.find(({ obstacle }) => obstacle)?.obstacle;
+        const unfit = this.#services.filter(({ obstacle }) => obstacle);
+        return (unfit.find(({ isFatal }) => isFatal) ?? unfit[0])?.obstacle;
     }
 
-    /* Such an obstacle, if no other replica needs this one's vote. */
-    get fatalObstacle() {
-        return this.#services.find(({ isFatal }) => isFatal)?.obstacle;
-    }
-
-    /* Of the services that this replica executes. */
-    get schemas() {
+    /* Those about the replica in struct zn_worker_facts. */
+    get facts() {
         const known = this.#services.filter(({ schema, obstacle }) => schema && !obstacle);
-        return Object.fromEntries(known.map(({ name, schema }) => [name, schema]));
+        const schemas = Object.fromEntries(known.map(({ name, schema }) => [name, schema]));
+        return {
+            isOpen: true,
+            isReady: this.isReady,
+            isUnfit: this.obstacle !== undefined,
+            isFatal: this.#services.some(({ isFatal }) => isFatal),
+            state: this.state,
+            name: this.#replica.name,
+            schemas: Buffer.from(`${JSON.stringify(schemas)}\0`),
+        };
     }
 
     beginStop() {
@@ -142,7 +143,7 @@ export class RunningReplica {
         this.state = this.#replica.clusterState();
         if (this.#failure) throw this.#failure;
         if (this.state === "joining") this.waitsFor = JOINING;
-        if (this.state === "joining" || this.state === "fenced") return;
+        if (["joining", "fenced", "not_set_up"].includes(this.state)) return;
         await Promise.all(this.#services.map((service) => service.tend()));
         if (!this.isReady) this.#checkReadiness();
         if (this.isReady) for (const service of this.#services) service.startWork();

@@ -12,7 +12,6 @@ import { Client } from "../nodes.js";
 import { readBackup, readRecords } from "./backups.js";
 import { Catalog } from "./catalog.js";
 import { Definition } from "./definition.js";
-import { servicesIn } from "./election.js";
 import { rangeOf, splitRow } from "./layout.js";
 import { linesOfFile } from "./loading.js";
 import { Rows } from "./rows.js";
@@ -98,7 +97,7 @@ function isExport(path) {
 }
 
 async function copyDirectory(dataDir, program) {
-    if (!servicesIn(dataDir).includes(program))
+    if (!addon.storedServices(dataDir).includes(program))
         throw errorOf(STATUS.ECONFIG, `${dataDir} is not a data directory of ${program}`);
     let client;
     try {
@@ -201,7 +200,7 @@ export async function rehearse(definition, source, given) {
     const options = checkOptions(given, ["program", "recordsBytesMax", "unused"], SERVICE_RULES);
     const program = options.program || definition.name;
     const world = await copyOf(definition, source, program);
-    const servicesN = Math.max(1, servicesIn(source).length);
+    const servicesN = Math.max(1, addon.storedServices(source).length);
     const limit = await limitOf(source, program, options.recordsBytesMax, servicesN);
     return rehearseOn(world, definition, limit, options.unused);
 }

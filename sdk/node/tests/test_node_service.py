@@ -95,7 +95,9 @@ def test_a_worker_thread_with_later_code_of_its_own_yields_to_a_main_thread(firs
         main("s.close().then(() => void (globalThis.defined = shop()))")
         if first == "main":
             open_in_main()
-        pool = nodejs.start(mesh, "thread_pool.mjs")
+        script = mesh.dir / "evaluator.mjs"  # the name of `main`, so that both are one program
+        script.symlink_to(nodejs.program("thread_pool.mjs"))
+        pool = mesh.spawn("node", script)
         wait_until(pool.out.all, 30, "the thread has made a call")
         if first == "thread":
             open_in_main()

@@ -2,8 +2,8 @@
 /* The subcommands export, import and rehearse: docs/guides/service-data.md. */
 import { once } from "node:events";
 import * as fs from "node:fs";
+import { addon } from "../addon.cjs";
 import { MeshError } from "../errors.js";
-import { servicesIn } from "../service/election.js";
 import { checkExportedTypes, countLines, linesOfWorld } from "../service/exchange.js";
 import { FIELD, TABLE, rangeOf } from "../service/layout.js";
 import { ImportRequests, LineReader } from "../service/loading.js";
@@ -52,7 +52,7 @@ export async function exportData(target, { backup, file, force }) {
  * changes nothing in the service. */
 export async function importData(target, { file }) {
     const { isManaged, join, directory } = target.settings;
-    const isNew = isManaged && !join && servicesIn(directory).length === 0;
+    const isNew = isManaged && !join && addon.storedServices(directory).length === 0;
     if (!isNew) await target.query({ admin: "check_import" });
     const world = await loadFile(file, target.definition);
     if (isNew) say(`creating a new service in ${directory}`);

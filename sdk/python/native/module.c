@@ -139,9 +139,10 @@ PyMODINIT_FUNC PyInit__native(void)
         .m_methods = functions,
     };
     static bool (*const parts[])(PyObject *) = {
-        add_constants,  py_add_threads, py_add_peers,   py_add_stream, py_add_txn,  py_add_items,
-        py_add_node,    py_add_calls,   py_add_log,     py_add_http,   py_add_keys, py_add_plan,
-        py_add_service, py_add_core,    py_add_cluster, py_add_cron,
+        add_constants, py_add_threads,  py_add_peers,   py_add_stream, py_add_txn,
+        py_add_items,  py_add_node,     py_add_calls,   py_add_log,    py_add_http,
+        py_add_keys,   py_add_plan,     py_add_service, py_add_core,   py_add_cluster,
+        py_add_cron,   py_add_election,
     };
     PyObject *module = PyModule_Create(&definition);
     for (size_t i = 0; module && i < sizeof parts / sizeof *parts; i++)

@@ -16,6 +16,7 @@
  * Each file calls only files further down.
  *
  *   module.c    the constants, and the assembly of the module
+ *   election.c  Election: the host of a worker
  *   service.c   the settings and the directory of a service, and the records of a backup
  *   cluster.c   the operations of a managed cluster
  *   core.c      Driver, World and Release: the service core, at a replica and in a sandbox
@@ -204,11 +205,14 @@ uint64_t py_next_time(uint32_t function, uint64_t after_us, void *log);
 bool py_add_log(PyObject *module);
 bool py_add_http(PyObject *module);
 
-/* ---- keys.c, cron.c, plan.c, core.c, cluster.c and service.c ---- */
+/* ---- keys.c, cron.c, plan.c, core.c, cluster.c, service.c and election.c ---- */
 
+/* For the format "O&". Fills a `struct zn_service_names` from a list that is not empty. */
+int py_to_services(PyObject *list, void *to);
 bool py_add_cluster(PyObject *module);
 bool py_add_core(PyObject *module);
 bool py_add_cron(PyObject *module);
+bool py_add_election(PyObject *module);
 bool py_add_keys(PyObject *module);
 bool py_add_plan(PyObject *module);
 bool py_add_service(PyObject *module);

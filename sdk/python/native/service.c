@@ -26,8 +26,7 @@ static PyObject *fail(const struct zmqnet_diag *diag)
     return Py_BuildValue("iNO", diag->code, py_text(diag->text), Py_None);
 }
 
-/* For the format "O&". Fills a `struct zn_service_names` from a list that is not empty. */
-static int to_names(PyObject *list, void *to)
+int py_to_services(PyObject *list, void *to)
 {
     struct zn_service_names *names = to;
     struct zmqnet_diag diag = {.text = "expected a list with the name of each service"};
@@ -58,7 +57,7 @@ static PyObject *find_settings(PyObject *module, PyObject *args, PyObject *keywo
     struct zmqnet_diag diag;
     int is_client, set_aside, is_dedicated;
     if (!PyArg_ParseTupleAndKeywords(
-            args, keywords, "O&pO&O&O&O&O&O&O&O&zzpp", names, to_names, &services, &is_client,
+            args, keywords, "O&pO&O&O&O&O&O&O&O&zzpp", names, py_to_services, &services, &is_client,
             py_to_name, &given.peers, py_to_name, &given.name, py_to_name, &given.data_dir,
             py_to_name, &given.key, py_to_name, &given.listen, py_to_name, &given.http, py_to_name,
             &given.http_token, py_to_name, &given.http_write_token, &given.join, &given.advertise,
@@ -116,7 +115,7 @@ static PyObject *check_directory(PyObject *module, PyObject *args)
     struct zn_service_names services;
     struct zmqnet_diag diag = {0};
     const char *dir;
-    if (!PyArg_ParseTuple(args, "yO&", &dir, to_names, &services))
+    if (!PyArg_ParseTuple(args, "yO&", &dir, py_to_services, &services))
         return NULL;
     return py_outcome(zn_service_check_directory(dir, &services, &diag), &diag);
 }
@@ -154,25 +153,18 @@ static PyObject *parse_duration_us(PyObject *module, PyObject *args)
     return parse_number(args, zn_parse_duration_us);
 }
 
-static PyObject *make_directory(PyObject *module, PyObject *args)
+/* Returns only the list. */
+static PyObject *stored_services(PyObject *module, PyObject *args)
 {
-    struct zmqnet_diag diag = {0};
+    struct zn_service_names stored;
     const char *dir;
     if (!PyArg_ParseTuple(args, "y", &dir))
         return nullptr;
-    return py_outcome(zn_service_make_directory(dir, &diag), &diag);
-}
-
-static PyObject *write_file(PyObject *module, PyObject *args)
-{
-    struct zmqnet_diag diag = {0};
-    const char *dir, *name, *text;
-    Py_ssize_t bytes;
-    int status;
-    if (!PyArg_ParseTuple(args, "yss#", &dir, &name, &text, &bytes))
-        return nullptr;
-    PY_BLOCKING(status = zn_service_write_file(dir, name, text, (size_t)bytes, &diag));
-    return py_outcome(status, &diag);
+    PY_BLOCKING(zn_service_list_stored(dir, &stored));
+    PyObject *names = PyList_New(0);
+    for (size_t i = 0; i < stored.n; i++)
+        py_append(&names, py_text(stored.at[i]));
+    return names;
 }
 
 /* read_backup(path, function) calls the function with a Txn on the backup's records. The result is
@@ -252,8 +244,7 @@ bool py_add_service(PyObject *module)
         PY_METHOD("dissolve_machine", dissolve_machine, METH_VARARGS),
         PY_METHOD("parse_size", parse_size, METH_VARARGS),
         PY_METHOD("parse_duration_us", parse_duration_us, METH_VARARGS),
-        PY_METHOD("make_directory", make_directory, METH_VARARGS),
-        PY_METHOD("write_file", write_file, METH_VARARGS),
+        PY_METHOD("stored_services", stored_services, METH_VARARGS),
         PY_METHOD("read_backup", read_backup, METH_VARARGS),
         PY_METHOD("list_backups", list_backups, METH_VARARGS),
         PY_METHOD("check_export_path", check_export_path, METH_VARARGS),

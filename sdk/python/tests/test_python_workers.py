@@ -571,6 +571,30 @@ def test_old_code_takes_the_replica_and_the_job_back(project):
         assert project.console().call("all") == [["a", 1], ["b", 2]]
 
 
+def test_a_program_is_known_by_its_main_script_or_module(project):
+    show = "from zmqnet.service import process; print(process.program_name().decode())\n"
+
+    def name_of(*args, stdin=""):
+        process = project.python(*args)
+        process.write(stdin)
+        assert process.wait(30) == 0, process.err.text()
+        return process.out.all()[0]
+
+    with project:
+        for package in "one", "two", "early":
+            (project.dir / package).mkdir()
+            project.write(f"{package}/server.py", show)
+            project.write(f"{package}/__main__.py", show)
+        project.write("early/__init__.py", show)
+        assert name_of("one/server.py") == name_of("two/server.py", "-x") == "server"
+        assert name_of("-m", "one.server") == "one.server"
+        assert name_of("-m", "one", "-x") == "one"
+        assert name_of("-m", "early.server", "-x") == "early.server"
+        assert name_of("one") == name_of("two")
+        assert name_of("-c", show, "-x") == name_of("-c", show) != name_of("-c", show + "pass")
+        assert name_of("-i", stdin=show + "exit()\n") != name_of("-i", stdin=show + "exit()\n")
+
+
 # ---- process pools ----
 
 POOLS = """

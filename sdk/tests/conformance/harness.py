@@ -66,11 +66,17 @@ def start_program(mesh, language, name, *args):
 
 class Driver:
     """A process that runs one service, in a sandbox or as a replica. `before` is put in front of
-    its command."""
+    its command. `script` is another path for its main script, without the extension."""
 
-    def __init__(self, mesh, language, before=(), **environment):
+    def __init__(self, mesh, language, before=(), script=None, **environment):
         self.language = language
         argv, inherited = _launcher(language)
+        if script:
+            link = (mesh.dir / script).with_suffix(argv[-1].suffix)
+            link.parent.mkdir(parents=True, exist_ok=True)
+            if not link.exists():
+                link.symlink_to(argv[-1])
+            argv = [*argv[:-1], link]
         self.proc = mesh.spawn(*before, *argv, extra_env=inherited | environment)
         self._replies_n = 0
 

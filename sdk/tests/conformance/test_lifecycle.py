@@ -7,6 +7,7 @@ import stat
 
 import pytest
 
+from support import ports
 from support.wait import holds_for, wait_until
 
 from .harness import CallError, Driver, op
@@ -134,6 +135,15 @@ def test_a_directory_serves_one_replica(start):
     shop = start().ready()
     refused(start(name="alpha"), "in use for the replica of Shop.* Give each replica its own")
     assert shop.command(add("tea")) == 1
+
+
+def test_a_second_replica_of_the_same_name_stops(mesh, start):
+    replicas = start_three(mesh, start)
+    assert_healthy(mesh)
+    (port,) = ports.take(1)
+    twin = start(name="charlie", data_dir="twin", listen=f"127.0.0.1:{port}")
+    assert refused(twin, "another process is running as the replica charlie").status == "ECLASH"
+    assert replicas["charlie"].command(add("tea")) == 1
 
 
 def test_a_port_that_is_taken_after_a_restart_is_replaced(mesh, start):

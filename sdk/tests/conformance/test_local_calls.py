@@ -130,18 +130,6 @@ def test_the_directory_may_have_a_long_path(mesh, start, tool):
 # ---- releases ----
 
 
-def test_the_latest_remaining_code_takes_the_replica_back(start):
-    oldest, older, newest = (start(number).ready() for number in range(3))
-    assert add(oldest, "tea") == 1 and newest.ask("is_replica")
-    newest.proc.kill()
-    assert add(oldest, "rum") == 2
-    wait_until(lambda: older.ask("is_replica"), 60, "the older code runs the replica")
-    holds_for(lambda: not oldest.ask("is_replica"), POLLS_SECONDS, "the oldest code waits")
-    older.close()
-    assert add(oldest, "gin") == 3 and oldest.ask("is_replica")
-    assert start(2).ready().ask("is_replica") and add(oldest, "ale") == 4
-
-
 # ---- several replicas ----
 
 

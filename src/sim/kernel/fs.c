@@ -555,6 +555,11 @@ int zn_fs_lock(int fd)
     return 0;
 }
 
+/* This file system has no locks on bytes. Only the workers of the packages use them. */
+int zn_fs_lock_byte(int, uint64_t, short) { return sim_errno(ENOLCK); }
+
+int zn_fs_is_locked(int, uint64_t, uint64_t) { return sim_errno(ENOLCK); }
+
 int zn_fs_free_bytes(int dir, uint64_t *bytes)
 {
     if (is_missing(dir))

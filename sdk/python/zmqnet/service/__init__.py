@@ -10,7 +10,6 @@
     operators     Operator, which lists and changes stored work
     retries       when a call is tried again
     host          the thread that runs the replica while this worker is elected
-    election      which worker that is: the locks and files in the service's directory
     process       what kind of process this is
     replica       the running replica: a transactional log for each service
     tasks         runs the attempts of tasks

@@ -14,7 +14,7 @@ START_FACTOR = 20  # the start after a recovery may take this many times as long
 
 
 class ServiceCluster(Cluster):
-    """The worker that runs the replica opens it again by itself (Host._tend)."""
+    """The worker that runs the replica opens it again by itself."""
 
     def __init__(self, host: Host) -> None:
         if not host.settings.is_managed:

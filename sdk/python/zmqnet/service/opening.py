@@ -78,8 +78,9 @@ def open[S](
     """Open the service that a class defines, and return a Service for calling it.
 
     All processes that open the same data directory elect one process to run the replica, and each
-    of them can make calls. The service stays open until close(), the end of a `with` block, or the
-    exit of the program. With `async with` or `await`, the result is an AsyncService.
+    of them can make calls. A process is only a client if its main script or module has another name
+    than that of the running replica. The service stays open until close(), the end of a `with`
+    block, or the exit of the program. With `async with` or `await`, the result is an AsyncService.
 
     service            A dataclass whose methods are marked with @command and @query.
     peers              The peers file, or a file from Cluster.grant(). If `name` is set, the default

@@ -4,6 +4,7 @@
 import asyncio
 import contextlib
 import functools
+import hashlib
 import os
 import pathlib
 import re
@@ -16,6 +17,27 @@ import typing
 
 POOLS = ("multiprocessing.pool", "multiprocessing.managers", "concurrent.futures.process")
 IMPORT_SECONDS_MAX = 10.0  # because a module may run the whole program while it is being imported
+INTERACTIVE = ("", "-", "ipython", "ipython3", "IPython", "ipykernel", "ipykernel_launcher")
+
+
+@functools.cache
+def program_name() -> bytes:
+    """The name of the main script or module, by which the workers of a program know each other. A
+    child of `multiprocessing` has its parent's name, unless is_unborn()."""
+    script = sys.argv[0] if sys.argv else ""
+    name = getattr(getattr(sys.modules.get("__main__"), "__spec__", None), "name", "")
+    if script == "-m":  # the interpreter is still importing the module's package
+        name = sys.orig_argv[-len(sys.argv)].removeprefix("-m")
+    elif script == "-c":
+        command = os.fsencode(sys.orig_argv[-len(sys.argv)])
+        name = f"python -c ({hashlib.sha256(command).hexdigest()[:8]})"
+    elif not name:
+        path = pathlib.Path(script)
+        name = path.parent.name if path.name == "__main__.py" else path.name.removesuffix(".py")
+    name = name.removesuffix(".__main__")
+    if name in INTERACTIVE and sys.orig_argv:  # two sessions are not the same program
+        name = f"interactive Python ({os.getpid()})"
+    return os.fsencode(name or "embedded Python")
 
 
 def is_unborn() -> bool:

@@ -6,6 +6,7 @@ import atexit
 import contextlib
 import contextvars
 import dataclasses
+import json
 import os
 import pathlib
 import queue
@@ -21,7 +22,7 @@ from ..log import BackupSchedule, Log
 from ..node import Client
 from ..replica import Replica
 from ..results import Error, NeverSent, check
-from ..status import LogEvent
+from ..status import LogEvent, PeerEvent
 from .catalog import IMPORTING, announced, parse_schema
 from .deadline import Watchdog
 from .definition import Definition
@@ -210,6 +211,7 @@ class RunningReplica:
         self.waits_for = ""  # what the rollout waits for
         self.state = ""  # Replica.cluster_state(), at the last tend()
         self.services: dict[str, RunningService] = {}
+        self._has_clash = False
         names = [one.program for one in hosted]
         attached: list[lib.Driver] = []
         try:
@@ -220,7 +222,12 @@ class RunningReplica:
             logs = [service.log for service in self.services.values()]
             peers = Cluster(settings.directory) if settings.is_managed else settings.peers
             self.replica = Replica(
-                peers, settings.name, key=settings.key_file, logs=logs, **settings.options
+                peers,
+                settings.name,
+                key=settings.key_file,
+                logs=logs,
+                on_event=self._on_event,
+                **settings.options,
             )
             for service in self.services.values():
                 service.replica = self.replica
@@ -232,6 +239,9 @@ class RunningReplica:
                 service.close()
             raise
         atexit.unregister(self.replica.stop)  # close_all() does it, and keeps the lock until then
+
+    def _on_event(self, event: PeerEvent) -> None:
+        self._has_clash |= event.clash
 
     def start_work(self, loop: asyncio.AbstractEventLoop | None) -> None:
         """May be repeated. `loop` is the program's event loop."""
@@ -256,15 +266,24 @@ class RunningReplica:
         for service in services:
             service.close()
 
-    def schemas(self) -> dict[str, Json]:
-        """Of the services that this replica executes."""
+    def facts(self) -> tuple[bool, bool, bool, str, str, str]:
+        """Those about the replica in struct zn_worker_facts."""
         services = self.services.items()
-        return {n: s.schema for n, s in services if s.schema and s.report.standing == "executing"}
+        is_fatal = any(service.report.is_fatal for _, service in services)
+        schemas = {n: s.schema for n, s in services if s.schema and s.report.standing not in UNFIT}
+        named = self.state, self.replica.name, json.dumps(schemas)
+        return self.is_ready, bool(self.why_unfit()), is_fatal, *named
 
     def tend(self) -> None:
         """Raises Error if the replica cannot continue, or must be opened again (EREOPEN)."""
         self.state = self.replica.cluster_state()
-        if self.state == "fenced":
+        if self._has_clash:
+            raise Error(
+                f"another process is running as the replica {self.replica.name}. Stop this "
+                "process, and give each replica its own name",
+                lib.ECLASH,
+            )
+        if self.state in ("fenced", "not_set_up"):
             return
         for service in self.services.values():
             service.tend()
@@ -275,13 +294,8 @@ class RunningReplica:
 
     def why_unfit(self) -> str:
         """Returns "" unless a release has been refused, is outdated, or has failed to migrate."""
-        reports = (service.report for service in self.services.values())
+        reports = sorted((s.report for s in self.services.values()), key=lambda r: not r.is_fatal)
         return next((report.why for report in reports if report.standing in UNFIT), "")
-
-    def why_fatal(self) -> str:
-        """Returns "" unless a release cannot run, and no other replica needs this one's vote."""
-        reports = (service.report for service in self.services.values())
-        return next((report.why for report in reports if report.is_fatal), "")
 
     def _check_readiness(self) -> None:
         """The log of a new service starts only when all replicas have opened it. The replica must

@@ -17,7 +17,6 @@ from .audit import Audit
 from .backups import deploy_on, read_source
 from .catalog import read_schema
 from .definition import Definition
-from .election import services_in
 from .handle import Failed
 from .opening import program_of
 from .release import merge, rows_of
@@ -103,7 +102,7 @@ def rehearse(
 
     Raises Failed if a migration fails, or if a migration or a new index exceeds the size limit.
     Raises Error if the release would be refused, or if the source cannot be read."""
-    services_n = max(1, len(services_in(pathlib.Path(source))))
+    services_n = max(1, len(lib.stored_services(bytes(pathlib.Path(source)))))
     return rehearse_among(services_n, service, source, program, records_bytes_max, unused)
 
 

@@ -17,7 +17,6 @@ from ..service import exchange, layout, opening, reports, upgrades
 from ..service.backups import deploy_on, now_us, read_export
 from ..service.catalog import read_schema
 from ..service.definition import Definition
-from ..service.election import services_in
 from ..service.operators import describe
 from ..service.release import compare
 from ..service.schema import Misfit
@@ -65,7 +64,7 @@ def import_(arguments: argparse.Namespace) -> None:
     target = Target(arguments, needs_class=True)
     settings = target.settings
     creates_cluster = settings.is_managed and not settings.options["join"]
-    is_new = creates_cluster and not services_in(settings.directory)
+    is_new = creates_cluster and not lib.stored_services(bytes(settings.directory))
     if not is_new:
         target.query({"admin": "check_import"})
     store = load_file(arguments.file, target.cls)
