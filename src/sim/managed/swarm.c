@@ -49,6 +49,8 @@ static void draw_machines(struct sim_plan *plan, struct zn_rand *r)
     plan->direct_io = one_in(r, 2);
     plan->uring = plan->direct_io && one_in(r, 2);
     plan->operation_faults = PICK(r, 0, 2, 6, 20, 20);
+    plan->overlay = one_in(r, 4);
+    plan->mounted_logs = one_in(r, 4);
 }
 
 /* The program of a managed cluster has no slow or failing callbacks. */

@@ -13,6 +13,7 @@
 #include "base/units.h"
 #include "cluster/directory.h"
 #include "disk/driver/limits.h"
+#include "disk/files/aside.h"
 #include "disk/files/header.h"
 #include "disk/files/quarantine.h"
 #include "disk/files/scrub.h"
@@ -372,6 +373,32 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
                                             segment->number, segment->bytes};
     sim_verdict_count(SIM_PROGRESS_WAL_BATCHES);
     __real_zn_wal_written(wal, batch, &(struct zn_record_visitor){note_durable, (void *)visitor});
+}
+
+/* ---- a directory that is emptied in its place ---- */
+
+/* The hooks know a WAL by its directory, which will now get another WAL. */
+static void forget_wal(int dir, const char *name)
+{
+    const struct sim_inode *directory = sim_directory_find(sim_fs_inode(dir), name);
+    struct written_wal *wals = all_wals[sim_this_host()->number];
+    for (struct written_wal *wal = wals; wal < wals + SIM_LOGS_MAX; wal++)
+        if (wal->batch.directory == directory)
+            wal->batch.directory = nullptr;
+}
+
+SIM_WRAP(zn_aside_move);
+int __wrap_zn_aside_move(int dir, const char *name, const char *copy)
+{
+    forget_wal(dir, name);
+    return __real_zn_aside_move(dir, name, copy);
+}
+
+SIM_WRAP(zn_aside_delete);
+int __wrap_zn_aside_delete(int dir, const char *name)
+{
+    forget_wal(dir, name);
+    return __real_zn_aside_delete(dir, name);
 }
 
 /* ---- a start ---- */
