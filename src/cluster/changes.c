@@ -76,6 +76,13 @@ static enum zn_edit_verdict refresh(struct zn_cluster *cluster, struct zmqnet_di
     (void)zn_sync(cluster, ZN_SYNC_CONNECTED);
     if (cluster->state.standing != ZN_JOINED)
         return wait_because(diag, "this machine has just left the cluster");
+    if (cluster->view.refusing != 0) {
+        zn_error_set(diag, ZMQNET_ESTATE,
+                     "another process runs as %s, so this machine may be a clone, and must not "
+                     "change the cluster. Stop one of the two",
+                     cluster->state.name);
+        return ZN_VERDICT_BLOCKED;
+    }
     if (!cluster->is_installed && zn_cluster_install(cluster, diag) != 0)
         return ZN_VERDICT_BLOCKED;
     if (zn_catalog_check(&cluster->state.catalog, ZN_OPERATION_EDIT, diag) != 0)

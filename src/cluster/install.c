@@ -146,6 +146,13 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                  cluster->sibling);
         return ZMQNET_PROBLEM_SPLIT_CLUSTER;
     }
+    if (cluster->clone.name[0]) {
+        snprintf(text, size,
+                 "A clone of %s at %.200s has recovered, and serves other data. The cluster "
+                 "ignores that recovery. Stop the clone, and delete its data directory",
+                 cluster->clone.name, cluster->clone.address);
+        return ZMQNET_PROBLEM_SPLIT_CLUSTER;
+    }
     if (cluster->leaderless_since_us != 0 &&
         zn_clock_us() >= cluster->leaderless_since_us + LEADERLESS_US) {
         snprintf(text, size,
@@ -244,6 +251,7 @@ static void install_in_loop(struct zn_cluster *cluster, void *arg)
     struct zn_document *previous = cluster->shown.document;
     cluster->shown.document = installation->document;
     installation->document = previous;
+    cluster->shown.rejected = cluster->state.rejected;
 }
 
 static int pass_to_node(struct zn_cluster *cluster, struct zmqnet_diag *diag)

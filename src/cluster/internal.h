@@ -49,6 +49,8 @@ struct zn_cluster_request {
 struct zn_candidate {
     char name[ZN_NAME_MAX + 1];
     char address[ZN_ENDPOINT_MAX + 1];
+    /* A clone may be there, so a sync waits for it even if the machine has answered elsewhere. */
+    bool is_awaited;
 };
 
 struct zn_candidates {
@@ -82,6 +84,7 @@ struct zn_cluster_shared {
 struct zn_cluster_shown {
     struct zn_document *document; /* NULL unless the machine is JOINED */
     enum zn_life life;
+    struct zn_rejected_epochs rejected;
     struct zn_catalog catalog; /* as of the start of the node */
     char problem[512];         /* for the last status */
 };
@@ -115,6 +118,9 @@ struct zn_cluster {
 
     /* These belong to the loop. */
     struct zn_cluster_shown shown;
+    /* The last sender of a sync while another process had the link for its name. */
+    struct zn_candidate rival;
+    uint64_t rival_seen_us;
     bool has_thread;
     pthread_t thread;
 
@@ -129,6 +135,7 @@ struct zn_cluster {
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
+    struct zn_candidate clone;     /* its notice was rejected in the last sync; or the name is "" */
 };
 
 /* The answer to a request. Its JSON has "code" and "text", and "again" if the caller should repeat
@@ -222,6 +229,10 @@ bool zn_system_log_is_leader(const struct zn_cluster *cluster);
 
 /* Returns the reports about this machine's logs, or NULL if memory is short. In the loop. */
 json_t *zn_sync_reports(struct zn_cluster *cluster);
+/* Returns the incarnation of the process to which the mesh is connected, or 0. In the loop. */
+uint64_t zn_sync_linked_process(const struct zn_cluster *cluster, const char *name);
+/* Returns the incarnation in a member of a request or an answer, or 0. Any thread. */
+uint64_t zn_sync_read_process(const json_t *object, const char *member);
 /* Adds to a request where this machine listens. The last two arguments are as in struct
  * zn_machine_state. A machine that listens on all addresses announces only its port. */
 void zn_sync_announce(json_t **request, const char *advertised, const char *listen_host,
@@ -232,7 +243,8 @@ bool zn_sync_announced(const json_t *request, const struct zn_remote *remote,
 /* Returns a numeric address as a host, without its port. Any thread. */
 struct zn_host_port zn_sync_host_of(const union zn_address *address);
 /* The caller holds the lock if the list is shared. */
-void zn_candidates_add(struct zn_candidates *candidates, const char *name, const char *address);
+void zn_candidates_add(struct zn_candidates *candidates, const char *name, const char *address,
+                       bool is_awaited);
 
 enum zn_sync_kind {
     ZN_SYNC_CONNECTED,  /* asks only the machines to which the mesh is connected */
@@ -246,8 +258,13 @@ enum zn_sync_kind {
 bool zn_sync(struct zn_cluster *cluster, enum zn_sync_kind kind);
 /* Serves zmqnet_cluster_meet(). */
 void zn_sync_meet(struct zn_cluster *cluster, const json_t *addresses, struct zn_answer *answer);
-/* Asks the machines that a recovery has dropped, and sets cluster->sibling. */
-void zn_sync_probe_dropped(struct zn_cluster *cluster);
+/* Asks the machines that a recovery has dropped, and sets cluster->sibling. Returns whether one of
+ * them has yet to obey or to reject the recovery. */
+bool zn_sync_probe_dropped(struct zn_cluster *cluster);
+/* Fails with ZMQNET_ESTATE if another process runs as this machine, or if a notice is deferred.
+ * Call it after a sync. It waits while the others are linked to a process that may have died. */
+[[nodiscard]] int zn_sync_check_clash(struct zn_cluster *cluster, uint64_t until_us,
+                                      struct zmqnet_diag *diag);
 
 /* ---- changes.c ---- */
 

@@ -19,5 +19,8 @@
 /* For how long a caller repeats a request that is blocked by a machine that is down. That machine
  * may only be restarting. */
 #define ZN_BLOCKED_US (3 * ZN_SECOND)
+/* For how long a recovery waits until the others have dropped their links to an earlier process of
+ * this machine, and for how long a machine remembers where it has seen a second process. */
+#define ZN_CLASH_US (15 * ZN_SECOND)
 
 #endif

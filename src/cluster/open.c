@@ -541,6 +541,7 @@ static int attach(struct opening *o)
         if (!cluster->shown.document)
             return ZMQNET_ENOMEM;
         *cluster->shown.document = state->document;
+        cluster->shown.rejected = state->rejected;
     }
     if (cluster->first_join.token)
         zn_cluster_move(cluster,

@@ -104,6 +104,8 @@ static int check_need(struct recovering *r)
         if (cluster->view.answered == 0 || is_cancelled(r))
             return zn_error_set(r->diag, ZMQNET_ESYSTEM,
                                 "the machines could not be asked in time. Nothing was changed");
+        if (zn_sync_check_clash(cluster, r->until_us, r->diag) != 0)
+            return r->diag->code;
         if (r->backup)
             return 0;
         /* A majority needs a moment to elect a leader, and a leader needs a moment to notice that

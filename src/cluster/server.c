@@ -54,21 +54,45 @@ static void send_peers_file(struct zn_cluster *cluster, const struct zn_manager_
 }
 
 static void note_sender(struct zn_cluster *cluster, const struct zn_machine *sender,
-                        const json_t *request, const struct zn_remote *remote, bool is_ahead)
+                        const json_t *request, const struct zn_remote *remote,
+                        enum zn_kinship kinship)
 {
     char address[ZN_ENDPOINT_MAX + 1];
-    bool has_moved =
-        zn_sync_announced(request, remote, address) && strcmp(address, sender->address) != 0;
-    /* A machine with several addresses would otherwise cause syncs without end. */
-    bool is_urgent =
-        is_ahead ||
-        (has_moved && !zn_node_is_up(cluster->node, zn_node_find(cluster->node, sender->name)));
+    const bool has_announced = zn_sync_announced(request, remote, address);
+    const bool has_moved = has_announced && strcmp(address, sender->address) != 0;
+    const uint64_t linked = zn_sync_linked_process(cluster, sender->name);
+    if (has_announced && linked != 0 && linked != zn_sync_read_process(request, "process")) {
+        stpcpy(cluster->rival.name, sender->name);
+        stpcpy(cluster->rival.address, address);
+        cluster->rival_seen_us = zn_node_now_us(cluster->node);
+    }
+    const bool has_recovered = kinship == ZN_KIN_DESCENDANT;
     zn_mutex_lock(&cluster->shared.lock);
     if (has_moved)
-        zn_candidates_add(&cluster->shared.candidates, sender->name, address);
+        zn_candidates_add(&cluster->shared.candidates, sender->name, address, has_recovered);
     zn_mutex_unlock(&cluster->shared.lock);
-    if (is_urgent)
+    /* A machine with several addresses would otherwise cause syncs without end. */
+    if (has_recovered || kinship == ZN_KIN_NEWER || (has_moved && linked == 0))
         zn_cluster_on_peers_changed(cluster);
+}
+
+/* Adds what the sender needs to notice a clone of itself, or of a third machine. */
+static void put_processes(struct zn_cluster *cluster, const struct zn_machine *sender,
+                          json_t **answer)
+{
+    const struct zn_document *document = cluster->shown.document;
+    json_t *links = json_object();
+    for (size_t i = 0; i < document->machines_n; i++) {
+        const uint64_t process = zn_sync_linked_process(cluster, document->machines[i].name);
+        if (process != 0)
+            zn_json_put(&links, document->machines[i].name, zn_json_id(process));
+    }
+    zn_json_put(answer, "links", links);
+    zn_json_put(answer, "process", zn_json_id(zn_node_own_status(cluster->node)->incarnation));
+    zn_json_put(answer, "rejected_epochs", zn_rejected_to_json(&cluster->shown.rejected));
+    if (strcmp(cluster->rival.name, sender->name) == 0 &&
+        zn_node_now_us(cluster->node) < cluster->rival_seen_us + ZN_CLASH_US)
+        zn_json_put(answer, "rival", json_string(cluster->rival.address));
 }
 
 static void serve_sync(struct zn_cluster *cluster, const struct zn_manager_message *m,
@@ -83,12 +107,12 @@ static void serve_sync(struct zn_cluster *cluster, const struct zn_manager_messa
     enum zn_kinship kinship = zn_lineage_from_json(request, &theirs)
                                   ? zn_lineage_compare(&theirs, &document->lineage)
                                   : ZN_KIN_UNRELATED;
-    note_sender(cluster, sender, request, &m->remote,
-                kinship == ZN_KIN_NEWER || kinship == ZN_KIN_DESCENDANT);
+    note_sender(cluster, sender, request, &m->remote, kinship);
     json_t *answer = zn_lineage_to_json(&document->lineage);
     zn_json_put(&answer, "since", json_integer((json_int_t)self->since));
     zn_json_put(&answer, "logs", zn_sync_reports(cluster));
     zn_json_put(&answer, "addresses", zn_document_addresses(document, audience));
+    put_processes(cluster, sender, &answer);
     if (kinship == ZN_KIN_OLDER)
         zn_json_put(&answer, "document", zn_document_to_json(document));
     answer_with(cluster, m, answer);

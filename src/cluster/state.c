@@ -142,6 +142,8 @@ static json_t *state_to_json(const struct zn_machine_state *state)
     if (state->restores && state->restores_as_copy)
         zn_json_put(&object, "restores_as_copy", json_true());
     zn_json_put(&object, "dropped", dropped_to_json(state));
+    if (state->rejected.n > 0)
+        zn_json_put(&object, "rejected_epochs", zn_rejected_to_json(&state->rejected));
     if (state->standing == ZN_UNJOINED)
         return object;
     zn_json_put(&object, "document", zn_document_to_json(&state->document));
@@ -244,6 +246,7 @@ static int decode(const json_t *managed, struct zn_machine_state *state)
     state->awaits_set_up = zn_json_is_set(object, "awaits_set_up");
     state->restores = zn_json_is_set(object, "restores");
     state->restores_as_copy = zn_json_is_set(object, "restores_as_copy");
+    zn_rejected_merge(&state->rejected, json_object_get(object, "rejected_epochs"));
     bool is_valid =
         zn_json_get_name(managed, "machine", state->name) && state->name[0] &&
         zn_json_get_name(object, "given_name", state->given_name) &&

@@ -8,7 +8,7 @@
 #define ZN_CLUSTER_STATE_H
 
 #include "cluster/core/catalog.h"
-#include "cluster/core/document.h"
+#include "cluster/core/view.h"
 #include "mesh/curve/pair.h"
 
 #define ZN_MACHINE_FILE_COPY "cluster.copy.json"
@@ -57,6 +57,7 @@ struct zn_machine_state {
         uint8_t key[ZN_KEY_BYTES];
         char address[ZN_ENDPOINT_MAX + 1];
     } dropped[ZN_MACHINES_MAX];
+    struct zn_rejected_epochs rejected;
 
     struct zn_document document; /* empty while the machine is UNJOINED */
 };

@@ -335,8 +335,8 @@ static uint64_t tend_cluster(struct zn_cluster *cluster, struct schedule *schedu
     }
     if (state->standing == ZN_JOINED && state->dropped_n > 0 &&
         zn_clock_us() >= schedule->probe_us) {
-        zn_sync_probe_dropped(cluster);
-        schedule->probe_us = zn_clock_us() + PROBE_US;
+        const bool is_undecided = zn_sync_probe_dropped(cluster);
+        schedule->probe_us = zn_clock_us() + (is_undecided ? SYNC_AGAIN_US : PROBE_US);
     }
     uint64_t next_us = earlier(schedule->step_us, schedule->sync_us);
     return state->dropped_n > 0 ? earlier(next_us, schedule->probe_us) : next_us;

@@ -9,6 +9,8 @@
 #define ZN_MACHINES_MAX 48
 /* The most logs of which a machine can know, including those that its program leaves closed. */
 #define ZN_CATALOG_MAX 128
+/* The most epochs of clones that a machine remembers. */
+#define ZN_REJECTED_EPOCHS_MAX 32
 /* How many machines vote if their invitations name no role. */
 #define ZN_DEFAULT_VOTERS 7
 /* A token is valid for this long, before and after its time of issue. */

@@ -220,3 +220,64 @@ enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_line
     default: return ZN_NEWS_NONE;
     }
 }
+
+/* ---- clones ---- */
+
+uint64_t zn_view_branch(const struct zn_lineage *lineage, const struct zn_lineage *ancestor)
+{
+    if (zn_lineage_compare(lineage, ancestor) != ZN_KIN_DESCENDANT)
+        return 0;
+    size_t i = 0;
+    while (lineage->epochs[i] != ancestor->epochs[ancestor->epochs_n - 1])
+        i++;
+    return lineage->epochs[i + 1];
+}
+
+bool zn_rejected_has(const struct zn_rejected_epochs *rejected, uint64_t epoch)
+{
+    for (size_t i = 0; i < rejected->n; i++)
+        if (rejected->at[i] == epoch)
+            return true;
+    return false;
+}
+
+bool zn_rejected_add(struct zn_rejected_epochs *rejected, uint64_t epoch)
+{
+    if (epoch == 0 || zn_rejected_has(rejected, epoch))
+        return false;
+    if (rejected->n == ZN_REJECTED_EPOCHS_MAX)
+        memmove(rejected->at, rejected->at + 1, --rejected->n * sizeof *rejected->at);
+    rejected->at[rejected->n++] = epoch;
+    return true;
+}
+
+json_t *zn_rejected_to_json(const struct zn_rejected_epochs *rejected)
+{
+    json_t *epochs = json_array();
+    for (size_t i = 0; i < rejected->n; i++)
+        zn_json_append(&epochs, zn_json_id(rejected->at[i]));
+    return epochs;
+}
+
+bool zn_rejected_merge(struct zn_rejected_epochs *rejected, const json_t *epochs)
+{
+    bool has_changed = false;
+    for (size_t i = 0; i < json_array_size(epochs) && rejected->n < ZN_REJECTED_EPOCHS_MAX; i++) {
+        uint64_t epoch;
+        if (zn_json_read_id(json_array_get(epochs, i), &epoch))
+            has_changed |= zn_rejected_add(rejected, epoch);
+    }
+    return has_changed;
+}
+
+enum zn_obedience zn_view_weigh_notice(struct zn_notice_facts facts)
+{
+    /* A removal has no branch to reject, and the remaining machines stay linked to its sender. */
+    if (facts.news == ZN_NEWS_REMOVED)
+        return facts.has_duplicate ? ZN_NOTICE_DEFER : ZN_NOTICE_OBEY;
+    if (facts.news != ZN_NEWS_SUPERSEDED)
+        return ZN_NOTICE_IGNORE;
+    if (facts.is_rejected || facts.has_duplicate)
+        return ZN_NOTICE_REJECT;
+    return facts.is_linked ? ZN_NOTICE_DEFER : ZN_NOTICE_OBEY;
+}

@@ -35,6 +35,9 @@ struct zn_cluster_view {
     uint64_t
         current; /* the machines that have stored our version of the document, or a later one */
     uint64_t cataloguing; /* the machines that also report lost logs, which 0.5.0 does not */
+    /* The machines that refuse our link, because another process uses this machine's name. */
+    uint64_t refusing;
+    uint64_t deferred; /* the machines whose notice is neither obeyed nor rejected yet */
     size_t logs_n;
     struct zn_log_view logs[ZN_RAFT_LOGS_MAX];
 };
@@ -89,5 +92,47 @@ enum zn_news {
  * that knows of the removal, whatever it claims. */
 enum zn_news zn_view_judge(const struct zn_lineage *theirs, const struct zn_lineage *ours,
                            bool is_notice);
+
+/* ---- clones ---- */
+
+/* The epochs that clones have begun, oldest first. */
+struct zn_rejected_epochs {
+    size_t n;
+    uint64_t at[ZN_REJECTED_EPOCHS_MAX];
+};
+
+/* Returns the epoch that follows the present epoch of `ancestor` in `lineage`, or 0. That epoch is
+ * the same for all later recoveries of one branch, so rejecting it rejects the whole branch. */
+[[nodiscard]] uint64_t zn_view_branch(const struct zn_lineage *lineage,
+                                      const struct zn_lineage *ancestor);
+
+[[nodiscard]] bool zn_rejected_has(const struct zn_rejected_epochs *rejected, uint64_t epoch);
+/* Forgets the oldest epoch if the list is full. Returns whether the list has changed. */
+bool zn_rejected_add(struct zn_rejected_epochs *rejected, uint64_t epoch);
+/* Returns NULL if memory is short. */
+[[nodiscard]] json_t *zn_rejected_to_json(const struct zn_rejected_epochs *rejected);
+/* Adds the epochs of an array, which may be NULL, while the list has room. Machines with different
+ * full lists would otherwise exchange epochs without end. Returns whether the list has changed. */
+bool zn_rejected_merge(struct zn_rejected_epochs *rejected, const json_t *epochs);
+
+struct zn_notice_facts {
+    enum zn_news news;
+    bool is_rejected; /* the notice's branch was rejected earlier, here or at another machine */
+    /* This machine or another one has a link to the sender's key. That is no proof of a clone,
+     * because the link may lead to a process that has died. */
+    bool is_linked;
+    /* The sender's key has answered with our epoch, to a request that was made after the notice had
+     * arrived. No single machine does that, because it never returns to an earlier epoch. */
+    bool has_duplicate;
+};
+
+enum zn_obedience : uint8_t {
+    ZN_NOTICE_IGNORE,
+    ZN_NOTICE_OBEY,
+    ZN_NOTICE_DEFER,  /* ask again at the next sync */
+    ZN_NOTICE_REJECT, /* never obey this branch */
+};
+
+[[nodiscard]] enum zn_obedience zn_view_weigh_notice(struct zn_notice_facts facts);
 
 #endif

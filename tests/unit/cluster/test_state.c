@@ -95,6 +95,7 @@ static void assert_loads(void)
     assert_int_equal(loaded.restores, stored.restores);
     assert_int_equal(loaded.dropped_n, stored.dropped_n);
     assert_memory_equal(loaded.dropped, stored.dropped, sizeof loaded.dropped);
+    assert_memory_equal(&loaded.rejected, &stored.rejected, sizeof loaded.rejected);
     same_document(&loaded.document, &stored.document);
 }
 
@@ -108,6 +109,14 @@ static void damage(const char *path)
 }
 
 /* ---- round trips ---- */
+
+STATE_TEST(rejected_epochs_are_stored)
+{
+    for (uint64_t i = 0; i < ZN_REJECTED_EPOCHS_MAX; i++)
+        zn_rejected_add(&stored.rejected, UINT64_MAX - i);
+    store();
+    assert_loads();
+}
 
 STATE_TEST(an_empty_or_missing_directory_has_no_state)
 {

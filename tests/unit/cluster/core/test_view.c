@@ -316,3 +316,54 @@ TEST(a_change_of_voters_that_the_survivor_may_have_missed_counts)
     assert_true(has_all_writes(0x3, 0));
     assert_false(has_all_writes(0x3, 1));
 }
+
+/* ---- clones ---- */
+
+TEST(every_combination_of_facts_about_a_notice_has_its_verdict)
+{
+    /* A letter for each combination of is_linked (1), is_rejected (2) and has_duplicate (4). */
+    static const char *const verdicts[] = {
+        [ZN_NEWS_NONE] = "iiiiiiii",    [ZN_NEWS_DOCUMENT] = "iiiiiiii",
+        [ZN_NEWS_REMOVED] = "oooodddd", [ZN_NEWS_SUPERSEDED] = "odrrrrrr",
+        [ZN_NEWS_SPLIT] = "iiiiiiii",
+    };
+    static const char letters[] = {[ZN_NOTICE_IGNORE] = 'i',
+                                   [ZN_NOTICE_OBEY] = 'o',
+                                   [ZN_NOTICE_DEFER] = 'd',
+                                   [ZN_NOTICE_REJECT] = 'r'};
+    for (enum zn_news news = ZN_NEWS_NONE; news <= ZN_NEWS_SPLIT; news++) {
+        char found[9] = "";
+        for (unsigned bits = 0; bits < 8; bits++)
+            found[bits] = letters[zn_view_weigh_notice((struct zn_notice_facts){
+                news, .is_linked = bits & 1, .is_rejected = bits & 2, .has_duplicate = bits & 4})];
+        assert_string_equal(found, verdicts[news]);
+    }
+}
+
+TEST(all_recoveries_of_a_clone_belong_to_one_branch)
+{
+    const struct zn_lineage ours = {7, {1, 2}, 2, 5}, once = {7, {1, 2, 3}, 3, 6};
+    const struct zn_lineage twice = {7, {1, 2, 3, 4}, 4, 7}, sibling = {7, {1, 9}, 2, 5};
+    assert_int_equal(zn_view_branch(&once, &ours), 3);
+    assert_int_equal(zn_view_branch(&twice, &ours), 3);
+    assert_int_equal(zn_view_branch(&twice, &once), 4); /* for a machine that joined the clone */
+    assert_int_equal(zn_view_branch(&ours, &ours), 0);
+    assert_int_equal(zn_view_branch(&ours, &once), 0);
+    assert_int_equal(zn_view_branch(&sibling, &ours), 0);
+}
+
+TEST(a_full_list_of_rejected_epochs_takes_only_own_rejections)
+{
+    struct zn_rejected_epochs own = {}, other = {};
+    assert_false(zn_rejected_add(&own, 0) || zn_rejected_merge(&own, nullptr));
+    for (uint64_t epoch = 1; epoch <= ZN_REJECTED_EPOCHS_MAX + 1; epoch++)
+        assert_true(zn_rejected_add(&own, epoch));
+    assert_false(zn_rejected_has(&own, 1) || zn_rejected_add(&own, 2));
+    assert_true(zn_rejected_has(&own, ZN_REJECTED_EPOCHS_MAX + 1));
+
+    json_t *epochs = zn_rejected_to_json(&own);
+    assert_true(zn_rejected_add(&other, 1) && zn_rejected_merge(&other, epochs));
+    assert_true(zn_rejected_has(&other, 1) && zn_rejected_has(&other, ZN_REJECTED_EPOCHS_MAX));
+    assert_false(zn_rejected_merge(&other, epochs));
+    json_decref(epochs);
+}
