@@ -289,6 +289,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* The target gets a new address. With amount=1, all machines do. With amount=2, all */        \
     /* machines exchange their addresses. */                                                       \
     X(READDRESS, "readdress", OPERATOR, 2)                                                         \
+    X(CLONE, "clone", OPERATOR, 2)     /* `amount` is an enum sim_clone */                         \
     X(DAMAGE, "damage", OPERATOR, 3)   /* `amount` is an enum sim_damage */                        \
     X(RECOVER, "recover", OPERATOR, 6) /* `amount` is an enum sim_recovery */
 

@@ -59,7 +59,7 @@ void sim_admission_allow(const struct sim_operation *operation, const struct sim
 {
     const char *name = operation->name ? operation->name : "";
     if (operation->kind == SIM_OPERATION_ROTATE || operation->kind == SIM_OPERATION_RECOVER)
-        name = host->name;
+        name = sim_fleet_identity(host)->name;
     struct request *request = sim_alloc(sizeof *request);
     request->next = requests;
     request->kind = operation->kind;
@@ -369,7 +369,7 @@ static void apply_edit(struct step *step)
 
 static void recover(struct step *step)
 {
-    const char *survivor = step->host->name;
+    const char *survivor = sim_fleet_identity(step->host)->name;
     if (!was_asked(SIM_OPERATION_RECOVER, survivor, false))
         SIM_FAIL(CLUSTER, step->host, "begins an epoch, but nobody asked it to recover");
     cancel_invitations(step);

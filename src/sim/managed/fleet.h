@@ -34,6 +34,7 @@ struct sim_site {
     bool is_probed; /* the host makes calls even while the plan's load pauses */
     struct sim_credential *credential;
 
+    struct sim_host *original; /* the machine of which this host runs a clone, or NULL */
     bool is_joining;
     bool has_closed_data; /* in its own cluster, so that a join needs consent */
     bool may_be_fenced;   /* the operator has started to remove the machine, or to drop it */
@@ -68,6 +69,12 @@ extern struct sim_fleet sim_fleet;
 static inline struct sim_site *sim_site_of(const struct sim_host *host)
 {
     return &sim_fleet.sites[host->number];
+}
+
+/* Returns the host whose name and key the machine at `host` has. */
+static inline const struct sim_host *sim_fleet_identity(const struct sim_host *host)
+{
+    return sim_site_of(host)->original ? sim_site_of(host)->original : host;
 }
 
 static inline bool sim_fleet_has_log(void) { return sim_world.plan->logs > 0; }

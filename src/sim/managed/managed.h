@@ -8,6 +8,7 @@
  *   swarm.c       draws the plan of a seed
  *   run.c         one run: creates the cluster, follows the steps, and checks liveness
  *   closed_logs.c the recipes in which a log is not opened
+ *   clones.c      the recipes that run a copy of a machine
  *   reverts.c     the recipes that put old images of disks back
  *   damage.c      the recipes that corrupt and destroy files
  *   recoveries.c  the recipes that recover

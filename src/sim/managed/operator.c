@@ -244,6 +244,17 @@ void sim_managed_copy_backup(const struct sim_host *from, const char *path,
     sim_free(data);
 }
 
+void sim_managed_isolate(const struct sim_host *host, uint64_t until_us)
+{
+    sim_note(SIM_STORY, host->name, until_us == 0 ? "is connected again" : "is cut off");
+    SIM_EACH_REPLICA (other) {
+        if (other == host)
+            continue;
+        host->machine->faults.partitioned_until_us[other->number] = until_us;
+        other->machine->faults.partitioned_until_us[host->number] = until_us;
+    }
+}
+
 void sim_managed_unlist(struct sim_host *host)
 {
     host->listing.listed = false;

@@ -35,6 +35,8 @@ void sim_managed_start_outsider(struct sim_host *host, bool omits_log);
 /* Copies a file to SIM_COPIED_BACKUP at `to`, where no fault and no wipe affects it. */
 void sim_managed_copy_backup(const struct sim_host *from, const char *path,
                              const struct sim_host *to);
+/* Cuts the host off from the other machines until the given time. */
+void sim_managed_isolate(const struct sim_host *host, uint64_t until_us);
 /* Takes the host out of the operator's cluster. */
 void sim_managed_unlist(struct sim_host *host);
 /* Wipes a machine that the other voters can spare, and removes it from the cluster. */

@@ -56,6 +56,12 @@ enum sim_revert {
     SIM_REVERT_RECOVERY,
 };
 
+enum sim_clone {
+    SIM_CLONE_IN_CLASH,      /* it reaches the cluster, so its recovery must be refused */
+    SIM_CLONE_IN_ISOLATION,  /* it recovers while it is cut off, and is connected afterwards */
+    SIM_CLONE_WITH_ABSENTEE, /* the same, but a third machine is down while the clone is noticed */
+};
+
 /* When the second log is not open. */
 enum sim_closure {
     SIM_CLOSURE_AT_ONE,
@@ -126,6 +132,12 @@ void sim_managed_lose_disk(struct sim_host *host);
 void sim_managed_revert(struct sim_host *host, enum sim_revert since);
 /* All machines get old images back, and the cluster recovers at `host`. */
 void sim_managed_revert_all(struct sim_host *host);
+
+/* ---- clones.c ---- */
+
+/* Another host starts with an image of the machine's disk, and is asked to recover. The cluster
+ * must continue, even while the original is down later. */
+void sim_managed_clone(struct sim_host *host, enum sim_clone how);
 
 /* ---- closed_logs.c ---- */
 

@@ -53,18 +53,6 @@ static void change_keys_without(struct sim_host *survivor)
     sim_service_start(survivor);
 }
 
-/* Cuts the host off from the other machines until the given time. */
-static void isolate(const struct sim_host *host, uint64_t until_us)
-{
-    sim_note(SIM_STORY, host->name, until_us == 0 ? "is connected again" : "is cut off");
-    SIM_EACH_REPLICA (other) {
-        if (other == host)
-            continue;
-        host->machine->faults.partitioned_until_us[other->number] = until_us;
-        other->machine->faults.partitioned_until_us[host->number] = until_us;
-    }
-}
-
 /* ---- one recovery ---- */
 
 /* Writes a directory like that of `zmqnet backup --all`. */
@@ -250,8 +238,8 @@ static uint32_t recover_siblings(struct sim_host *host)
     struct sim_host *sibling = sim_fleet_any_member(host);
     struct recovery own = prepare((struct sim_recovery_terms){.survivor = host});
     struct recovery of_sibling = prepare((struct sim_recovery_terms){.survivor = sibling});
-    isolate(host, SIM_NEVER);
-    isolate(sibling, SIM_NEVER);
+    sim_managed_isolate(host, SIM_NEVER);
+    sim_managed_isolate(sibling, SIM_NEVER);
     uint32_t dropped = drop_others(host) & ~(1u << sibling->number);
     sim_site_of(sibling)->may_be_fenced = false;
     sim_managed_take_break();
@@ -261,8 +249,8 @@ static uint32_t recover_siblings(struct sim_host *host)
     follow_survivor(host, dropped);
 
     sim_managed_take_break();
-    isolate(host, 0);
-    isolate(sibling, 0);
+    sim_managed_isolate(host, 0);
+    sim_managed_isolate(sibling, 0);
     sim_sleep(SIBLINGS_US);
     sim_managed_await_calls(sibling);
     sim_managed_wipe(sibling);
@@ -371,7 +359,7 @@ static uint32_t recover_once(struct sim_host *host, enum sim_recovery how)
     if (how == SIM_RECOVERY_AFTER_ABSENCE)
         change_keys_without(host);
     else if (how == SIM_RECOVERY_IN_PARTITION)
-        isolate(host, SIM_NEVER);
+        sim_managed_isolate(host, SIM_NEVER);
     else if (how == SIM_RECOVERY_AFTER_DEATHS || sim_one_in(2))
         lose_majority(host);
     return continue_alone(terms);
@@ -407,6 +395,6 @@ void sim_managed_recover(struct sim_host *host, enum sim_recovery how)
         sim_use_stolen_key(&key);
     sim_managed_take_break();
     if (how == SIM_RECOVERY_IN_PARTITION)
-        isolate(host, 0);
+        sim_managed_isolate(host, 0);
     bring_back(dropped);
 }

@@ -72,6 +72,7 @@ static void *recipe_main(void *unused)
     case SIM_DO_STALE_DISK: sim_managed_revert(host, step->amount); break;
     case SIM_DO_REVERT_ALL: sim_managed_revert_all(host); break;
     case SIM_DO_OMIT_LOG: sim_managed_close_log(host, step->amount); break;
+    case SIM_DO_CLONE: sim_managed_clone(host, step->amount); break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
         revoke_and_grant(target->is_replica ? &sim_world.hosts[SIM_REPLICAS_MAX] : target,

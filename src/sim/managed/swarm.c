@@ -104,6 +104,8 @@ static struct sim_step draw_recipe(const struct sim_plan *plan, struct zn_rand *
     if (one_in(r, 4))
         step.action = PICK(r, SIM_DO_FLIP_BIT, SIM_DO_LOSE_FILE, SIM_DO_LOSE_FILE, SIM_DO_LOSE_DISK,
                            SIM_DO_STALE_DISK, SIM_DO_STALE_DISK, SIM_DO_REVERT_ALL, SIM_DO_DAMAGE);
+    if (one_in(r, 20))
+        step.action = SIM_DO_CLONE;
     if (one_in(r, 7))
         step.action = PICK(r, SIM_DO_EXPEL, SIM_DO_EXPEL, SIM_DO_JOIN_LATE);
     if (plan->logs > 1 && one_in(r, 2))

@@ -11,7 +11,8 @@
 static struct sim_key *learn(const struct zn_key_pair *pair)
 {
     struct sim_key *key = sim_keyring_learn(pair->secret_key);
-    key->host = sim_this_host();
+    if (!sim_site_of(sim_this_host())->original)
+        key->host = sim_this_host();
     return key;
 }
 
