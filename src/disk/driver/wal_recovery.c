@@ -47,7 +47,7 @@ bool zn_wait_note_failure(struct zn_wait *wait, struct zn_backoff *backoff,
 
 /* ---- at startup, or in the worker ---- */
 
-/* Ends, since each quarantine leaves fewer files to read. */
+/* Ends, since each quarantine leaves less to read. */
 static int scan_or_quarantine(struct zn_datadir *files, struct zn_scan_job *job)
 {
     struct zn_fault *fault = &job->job.fault;
@@ -56,7 +56,7 @@ static int scan_or_quarantine(struct zn_datadir *files, struct zn_scan_job *job)
         if (!zn_may_quarantine(fault, job->may_lose, &job->quarantinable, &job->quarantine_cause))
             return fault->code;
         const struct zn_fault cause = *fault;
-        if (zn_quarantine_wal(files, cause.file, fault) != 0) {
+        if (zn_quarantine_wal(files, &cause, fault) != 0) {
             zn_mention_quarantine(fault, "while", &cause);
             return fault->code;
         }

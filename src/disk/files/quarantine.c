@@ -10,6 +10,8 @@
 #include "disk/files/snapshot_file.h"
 #include "os/fs.h"
 
+constexpr size_t COPY_BYTES = 256U << 10;
+
 /* ---- step 2 ---- */
 
 struct quarantine {
@@ -58,12 +60,74 @@ static int rename_files(const struct quarantine *q, struct zn_fault *fault)
     return rc;
 }
 
+/* ---- the intact start of a corrupt segment ---- */
+
+/* The checksums depend on the number of the segment and on the offsets, and the copy keeps both. */
+static int write_copy(int fd, struct zn_segment_reader *from, struct zn_fault *fault)
+{
+    struct zn_segment copy = from->segment;
+    uint8_t header[ZN_SEGMENT_HEADER_BYTES];
+    copy.capacity = copy.bytes;
+    zn_segment_encode_header(&copy, header);
+    if (zn_io_write(fd, header, sizeof header, 0) != 0)
+        return zn_fault_io(fault, ZN_NEW_SEGMENT_NAME, errno);
+    for (uint64_t at = sizeof header; at < copy.bytes; at += COPY_BYTES) {
+        const size_t bytes = copy.bytes - at < COPY_BYTES ? (size_t)(copy.bytes - at) : COPY_BYTES;
+        const uint8_t *data;
+        if (zn_input_read(&from->input, at, bytes, &data, fault) != 0)
+            return fault->code;
+        if (zn_io_write(fd, data, bytes, at) != 0)
+            return zn_fault_io(fault, ZN_NEW_SEGMENT_NAME, errno);
+    }
+    return zn_fs_fdatasync(fd) == 0 ? 0 : zn_fault_io(fault, ZN_NEW_SEGMENT_NAME, errno);
+}
+
+/* Copies the batches before the first damage to the unfinished segment. A full disk must not
+ * prevent the quarantine, so there is no copy then. */
+static int copy_intact_start(const struct quarantine *q, struct zn_fault *fault)
+{
+    struct zn_segment_reader reader;
+    int rc = zn_segment_read_intact(&reader, q->dir, q->damaged, q->manifest, fault);
+    if (rc == 0 && zn_segment_has_records(&reader.segment)) {
+        int fd = zn_io_create(q->dir, ZN_NEW_SEGMENT_NAME);
+        rc = fd < 0 ? zn_fault_io(fault, ZN_NEW_SEGMENT_NAME, errno)
+                    : write_copy(fd, &reader, fault);
+        zn_fs_close(&fd);
+        if (rc == 0 && zn_fs_fsync(q->dir) != 0)
+            rc = zn_fault_io(fault, "", errno);
+        if (rc != 0)
+            zn_fs_unlink(q->dir, ZN_NEW_SEGMENT_NAME);
+    }
+    zn_segment_close(&reader);
+    return rc != 0 && zn_fault_is_full_disk(fault) ? 0 : rc;
+}
+
+/* Puts the copy in the place of the quarantined segment. An interrupted quarantine may have made
+ * that copy. The unfinished segment of a preallocation has no batch with its own number. */
+static int publish_intact_start(const struct quarantine *q, bool *is_published,
+                                struct zn_fault *fault)
+{
+    struct zn_datafile unfinished = q->damaged;
+    struct zn_segment_reader reader;
+    stpcpy(unfinished.name, ZN_NEW_SEGMENT_NAME);
+    int rc = zn_segment_open(&reader, q->dir, unfinished, q->manifest->wal_id, ZN_IO_CACHED, fault);
+    if (rc == 0)
+        rc = zn_segment_read_known(&reader, reader.segment.capacity, reader.segment.capacity,
+                                   nullptr, fault);
+    *is_published = rc == 0 && zn_segment_has_records(&reader.segment);
+    zn_segment_close(&reader);
+    ZN_SOMETIMES(*is_published, "the intact start of a quarantined segment is kept");
+    if (*is_published && zn_io_publish(q->dir, unfinished.name, q->damaged.name) != 0)
+        return zn_fault_io(fault, q->damaged.name, errno);
+    return rc != 0 && fault->error != 0 ? rc : 0;
+}
+
 /* ---- all steps ---- */
 
-int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+int zn_quarantine_wal(struct zn_datadir *dir, const struct zn_fault *cause, struct zn_fault *fault)
 {
     struct quarantine q = {.dir = dir->fd, .location = ZN_IN_DATADIR, .manifest = &dir->manifest};
-    bool is_ours = zn_datafile_parse(name, q.location, &q.damaged);
+    bool is_ours = zn_datafile_parse(cause->file, q.location, &q.damaged);
     assert(is_ours && q.damaged.kind == ZN_DATAFILE_SEGMENT);
     assert(q.damaged.number >= dir->manifest.checkpoint.first);
     ZN_SOMETIMES(true, "a segment is quarantined");
@@ -71,12 +135,17 @@ int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault 
 
     int rc = zn_datadir_note_loss(dir, NULL, 0, fault);
     q.loss_epoch = dir->manifest.loss_epoch;
+    bool has_copy = false;
+    if (rc == 0 && !cause->is_unreadable)
+        rc = copy_intact_start(&q, fault);
     if (rc == 0)
         rc = rename_files(&q, fault);
+    if (rc == 0 && !cause->is_unreadable)
+        rc = publish_intact_start(&q, &has_copy, fault);
     if (rc != 0)
         return rc;
     struct zn_manifest next = dir->manifest;
-    next.last_segment = q.damaged.number - 1;
+    next.last_segment = has_copy ? q.damaged.number : q.damaged.number - 1;
     if (next.checkpoint.segment >= q.damaged.number)
         next.checkpoint = (struct zn_checkpoint){.first = next.checkpoint.first};
     return zn_datadir_update(dir, next, fault);

@@ -8,6 +8,9 @@
  *   2. The files are renamed. Until step 3, a recovery finds them missing, and restarts at step 1.
  *   3. The manifest, or the metadata, no longer names them.
  *
+ * A corrupt segment is replaced in step 2 by a copy of its batches before the first damage, because
+ * no other replica may have them. The WAL is then exactly what it was at an earlier moment.
+ *
  * If only one log cannot use a segment, the others keep their records there. The manifest then
  * marks the segment as held, and compaction later renames the segment instead of deleting it.
  */
@@ -16,9 +19,9 @@
 
 #include "disk/files/logdir.h"
 
-/* Quarantines the segment `name`, at which zn_wal_scan() has failed, and all later segments. Scan
- * the WAL again afterwards. */
-int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault);
+/* Quarantines the segment at which zn_wal_scan() has failed with `cause`, and all later segments.
+ * Scan the WAL again afterwards. */
+int zn_quarantine_wal(struct zn_datadir *dir, const struct zn_fault *cause, struct zn_fault *fault);
 /* Quarantines the file `name`, at which the recovery of one log has failed. If the file is a
  * snapshot, all obsolete files are quarantined too. If the file contains records, the later files
  * of records are quarantined too, and so are the log's records in the WAL before `first_new`. Admit

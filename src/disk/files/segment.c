@@ -490,3 +490,21 @@ int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
         rc = zn_segment_read_tail(reader, visitor, fault);
     return rc;
 }
+
+int zn_segment_read_intact(struct zn_segment_reader *reader, int dir, struct zn_datafile file,
+                           const struct zn_manifest *manifest, struct zn_fault *fault)
+{
+    int rc = zn_segment_open(reader, dir, file, manifest->wal_id, ZN_IO_CACHED, fault);
+    if (rc == 0) {
+        rc = zn_segment_read_all(reader, dir, &manifest->checkpoint, nullptr, fault);
+        if (rc == 0 || strcmp(fault->file, file.name) != 0)
+            reader->segment.bytes = ZN_SEGMENT_HEADER_BYTES;
+    } else if (rc == ZMQNET_EPROTO && reader->input.bytes <= UINT32_MAX) {
+        /* The header or the length is wrong, but each batch names its file by itself. */
+        const uint64_t end = reader->input.bytes - reader->input.bytes % ZN_BLOCK_BYTES;
+        reader->segment = zn_segment_empty(manifest->wal_id, file.number, end);
+        if (zn_segment_read_known(reader, end, end, nullptr, fault) != 0 && !fault->is_unreadable)
+            rc = fault->code;
+    }
+    return rc == ZMQNET_EPROTO ? 0 : rc;
+}

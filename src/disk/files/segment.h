@@ -137,5 +137,11 @@ void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_record
 int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
                         const struct zn_checkpoint *checkpoint,
                         const struct zn_record_visitor *visitor, struct zn_fault *fault);
+/* Opens a WAL segment that a scan has rejected, and reads up to its first damage. Afterwards
+ * reader->segment ends with the last whole batch. It has no records if the file is missing, or is
+ * undamaged and so was rejected because it belongs elsewhere. Corruption is not an error here. Call
+ * zn_segment_close() even after an error. */
+int zn_segment_read_intact(struct zn_segment_reader *reader, int dir, struct zn_datafile file,
+                           const struct zn_manifest *manifest, struct zn_fault *fault);
 
 #endif

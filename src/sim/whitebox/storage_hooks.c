@@ -283,15 +283,17 @@ static void check_cause(const struct sim_inode *file, const char *name, bool *gi
 }
 
 SIM_WRAP(zn_quarantine_wal);
-int __wrap_zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+int __wrap_zn_quarantine_wal(struct zn_datadir *dir, const struct zn_fault *cause,
+                             struct zn_fault *fault)
 {
+    const char *name = cause->file;
     struct sim_inode *directory = sim_fs_inode(dir->fd);
     const struct sim_inode *file = sim_directory_find(directory, name);
     /* While every open() fails, a segment that was never created looks like an unreadable one. */
     bool was_never_created = !file && dir->manifest.last_segment == 0;
     if (!was_never_created || directory->hidden_misses_n < ZN_UNREADABLE_TRIES)
         check_cause(file, name, &wal_in(directory)->gives_up_file);
-    return __real_zn_quarantine_wal(dir, name, fault);
+    return __real_zn_quarantine_wal(dir, cause, fault);
 }
 
 /* Its records may follow its snapshot there without a cause of their own. */

@@ -191,7 +191,7 @@ int store_quarantine(struct store *store)
 {
     const struct zn_fault cause = store->fault;
     if (!store->failed)
-        return zn_quarantine_wal(&store->dir, cause.file, &store->fault);
+        return zn_quarantine_wal(&store->dir, &cause, &store->fault);
     return zn_quarantine_log(&store->failed->files, cause.file, store->wal.first_new,
                              &store->fault);
 }

@@ -485,7 +485,7 @@ CASE(a_torn_end_is_left_out)
     }
     assert_last_entry(3);
     flip("wal-1", 3 * RECORD + 100); /* now it is known to have been whole */
-    assert_heals("wal-1 is corrupt: no valid record at byte 12288", 0);
+    assert_heals("wal-1 is corrupt: no valid record at byte 12288", 2);
 }
 
 /* A write of the last process may still be on its way: the next one writes to another file. */
@@ -502,8 +502,8 @@ CASE(a_shortened_zeroed_or_missing_segment_is_noticed_after_a_crash)
 {
     write_and_close(1, 3);
     write_and_crash(4, 5);
-    cut("wal-2", size_of("wal-2") - 1);
-    assert_heals("wal-2 is corrupt: its size is 262143 bytes instead of 262144", 3);
+    cut("wal-2", 2 * RECORD - 1);
+    assert_heals("wal-2 is corrupt: its size is 8191 bytes instead of 262144", 3);
     write_and_crash(4, 5);
     zero("wal-2", 0);
     assert_heals("wal-2 is corrupt", 3);
@@ -532,6 +532,24 @@ CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
         const struct zn_datafile file = zn_datafile_segment(i);
         assert_true(size_of(zn_datafile_quarantined(&file, s.dir.manifest.loss_epoch).name) > 0);
     }
+}
+
+CASE(the_batches_before_the_first_damage_of_a_segment_stay)
+{
+    write_and_close(1, 9);
+    flip("wal-1", 8 * RECORD + 70);
+    assert_heals("wal-1 is corrupt", 7);
+    write_and_close(8, 8);
+    flip("wal-1", 4 * RECORD + 70);
+    flip("wal-1", 6 * RECORD + 70);
+    assert_heals("wal-1 is corrupt", 3);
+    write_and_crash(4, 7);
+    cut("wal-2", 3 * RECORD + 10);
+    assert_heals("wal-2 is corrupt", 5);
+    flip("wal-2", 30); /* in the header */
+    assert_heals("wal-2 is corrupt", 5);
+    write_and_close(6, 6);
+    assert_last_entry(6);
 }
 
 /* With a manifest that is older than the other files, as in a copy that was not atomic. A user
@@ -572,7 +590,9 @@ CASE(corruption_before_the_end_is_noticed_after_a_crash)
         for (off_t at = 0; at <= 100; at += 5) {
             write_and_crash(1, 3);
             flip("wal-1", record + at);
-            assert_heals("wal-1 is corrupt", 0);
+            assert_heals("wal-1 is corrupt", record == RECORD ? 0 : 1);
+            OK(files_remove_directory(directory));
+            OK(mkdir(directory, 0700));
         }
     }
 }

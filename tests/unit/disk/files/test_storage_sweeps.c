@@ -461,3 +461,22 @@ static void try_quarantine(void)
 }
 
 SWEEP(failed_calls_of_quarantine) { sweep_calls(reset_to_log, try_quarantine, 10); }
+
+static void try_keeping_intact_start(void)
+{
+    flip("wal-3", 2 * RECORD);
+    CHECK(store_try_open(&s, "alpha") == ZMQNET_EPROTO);
+    begin_failing();
+    end_failing(store_quarantine(&s));
+    int rc = store_try_open(&s, "alpha");
+    for (; rc == ZMQNET_EPROTO; rc = store_recover(&s))
+        OK(store_quarantine(&s));
+    CHECK(rc == 0 && s.log.files.metadata.loss_epoch != 0);
+    CHECK(s.log.last == LAST - 1 || (failure.error == ENOSPC && s.log.last == LAST - 2));
+    store_close(&s);
+}
+
+SWEEP(failed_calls_keep_the_intact_start)
+{
+    sweep_calls(reset_to_log, try_keeping_intact_start, 20);
+}
