@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # src/meson.build explains the tags.
 sources = {
+  'choice.c': ['cold'],
   'client.c': ['cold'],
   'destination.c': ['cold'],
   'mount.c': ['cold'],

@@ -6,6 +6,7 @@
  *
  * Each file of this layer calls only files further down:
  *
+ *   choice.c       which backup of a directory a recovery takes
  *   schedule.c     when a backup is due, and whether it leaves the log enough disk space
  *   search.c       whether a directory has any backup of a log
  *   mount.c        whether the disk of the backups is still mounted
