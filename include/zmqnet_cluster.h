@@ -268,16 +268,20 @@ struct zmqnet_recovery {
  * crashes before it returns 0, either nothing has changed, or the machine finishes the recovery by
  * itself. Afterwards the machine's program must reopen its node, as after zmqnet_cluster_join().
  * Clients keep their access, and other machines need new tokens.
- * backup     a backup file, a directory from `zmqnet backup --all`, or NULL. The replica's user
- *            must be able to read it. A log that has no backup there continues from the survivors.
+ * backup     a backup file, a directory of backups, or NULL. The replica's user must be able to
+ *            read it. From a directory, each log takes the newest intact backup of its own history
+ *            that this release can run. A log that has no backup there continues from the
+ *            survivors. If all of their files are damaged, it keeps the entries before the damage.
  * timeout_ms 0 selects no limit, because a large log takes long to copy.
  * recovery   on success, receives the report. May be NULL.
  * Errors:
- * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still has a leader, or
+ * ZMQNET_ESTATE   the machine is fenced, or `backup` is NULL and every log still works, or
  *                 the machine is running a migration
  * ZMQNET_ECONFIG  a log is not open or has no source, or this release cannot run on the data of a
  *                 source. Pending migrations are rehearsed on a copy, and must succeed. A
  *                 cluster of several machines also refuses the backup of another installation
+ * ZMQNET_EHASDATA this sole machine has data, and the backup is of another installation. To confirm
+ *                 that, use zmqnet_cluster_recover_with()
  * ZMQNET_ENOSPACE the disk has no room for the recovered data beside the previous data
  * ZMQNET_EUNKNOWN check the machine before you repeat the call, because a second recovery from a
  *                 backup would undo the writes since the first one */
@@ -285,6 +289,14 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_recover(const char *dir, const char
                                                      uint32_t timeout_ms,
                                                      struct zmqnet_recovery *recovery,
                                                      struct zmqnet_diag *diag);
+
+/* Like zmqnet_cluster_recover(), with one more parameter.
+ * set_aside  let a sole machine take the backup of another installation, even if the application
+ *            has written data here. That data is kept as an old copy, as after every recovery. */
+ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_recover_with(const char *dir, const char *backup,
+                                                          bool set_aside, uint32_t timeout_ms,
+                                                          struct zmqnet_recovery *recovery,
+                                                          struct zmqnet_diag *diag);
 
 /* ---- old copies ----------------------------------------------------------------------------- */
 

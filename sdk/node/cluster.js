@@ -66,7 +66,7 @@ export class Operations {
     }
 
     async recover(options) {
-        return this.#call("recover", {}, options, ["backup"]);
+        return this.#call("recover", {}, options, ["backup", "setAside"]);
     }
 
     async oldCopies(options) {

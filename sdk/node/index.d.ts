@@ -36,8 +36,8 @@ export class NeverSent extends MeshError {}
 export class Full extends MeshError {}
 /** A read with `knownHash` reached its timeout without a change in the answer. */
 export class Unchanged extends MeshError {}
-/** A join was refused, because the application has written data on this machine. Nothing was
- * changed. Ask the user, and repeat the join with `setAside`. */
+/** A join, or the backup of another installation, was refused, because the application has written
+ * data on this machine. Nothing was changed. Ask the user, and repeat the call with `setAside`. */
 export class HasData extends MeshError {}
 /** Throw this error in a command, a query or `apply` to refuse a call. The caller gets the same
  * code and text. The sender of a message also gets this error after Message.refuse(). */
@@ -222,11 +222,16 @@ declare class ClusterOperations {
     /**
      * Continue with this machine alone, after a majority was lost, or from a backup. Clients keep
      * their access, and the other machines need new tokens. The promise resolves as for join().
-     * @param options.backup a backup file, or a directory from `zmqnet backup --all`
-     * @throws {MeshError} ESTATE (the machine is fenced, or no recovery is needed), ECONFIG (a log
-     * has no source that this release can run on), ENOSPACE
+     * @param options.backup a backup file, or a directory of backups. From a directory, each log
+     * takes its newest backup that this release can run
+     * @param options.setAside let a sole machine that has data take the backup of another
+     * installation
+     * @throws {HasData | MeshError} ESTATE (the machine is fenced, or no recovery is needed),
+     * ECONFIG (a log has no source that this release can run on), ENOSPACE
      */
-    recover(options?: ClusterCallOptions & { backup?: string }): Promise<Recovery>;
+    recover(
+        options?: ClusterCallOptions & { backup?: string; setAside?: boolean },
+    ): Promise<Recovery>;
     /**
      * List the data that was set aside on this machine. Nothing deletes it by itself. On a
      * `Cluster`, the replica need not be running, and may use a peers file.

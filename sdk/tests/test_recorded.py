@@ -321,7 +321,7 @@ def test_a_new_cluster_recovers_from_the_backup_of_a_cluster(release, item):
         backup = take(cluster, release, item)
         cluster.begin("alpha")
         assert cluster.count() == 1
-        cluster.operate("recover", backup)
+        cluster.operate("recover", backup, "--set-aside")
         assert cluster.count() == 4
 
 

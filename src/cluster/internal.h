@@ -12,6 +12,7 @@
  *   thread.c      the thread: takes requests, and does what is due
  *   join.c        presents a token to another cluster
  *   recover.c     continues with this machine alone
+ *   sources.c     finds the backup or the survivor from which each log recovers
  *   creation.c    sets a machine up, by itself or on request
  *   changes.c     commits or forwards edits, takes second steps, and rotates the key
  *   sync.c        asks the other machines for documents and reports, and finds their addresses
@@ -35,6 +36,7 @@
 #include "mesh/loop/manager.h"
 #include "mesh/peers/parse.h"
 #include "mesh/transport/exchange.h"
+#include "os/latch.h"
 
 /* A request that waits for the thread. */
 struct zn_cluster_request {
@@ -203,6 +205,21 @@ enum zn_edit_verdict zn_answer_read(const json_t *answer, struct zmqnet_diag *di
 [[nodiscard]] int zn_inventory_check(struct zn_cluster *cluster, enum zn_operation operation,
                                      struct zmqnet_diag *diag);
 
+/* Whether the application has written data, for each open log that awaits no creation. */
+struct zn_contents {
+    size_t n;
+    struct zn_log_contents {
+        zmqnet_raft *raft;
+        struct zn_waiter waiter; /* its `rc` is not 0 if the log could not be read */
+        bool has_data;
+        uint64_t index; /* the entry as of which `has_data` holds */
+    } logs[ZN_RAFT_LOGS_MAX];
+};
+
+/* Only in the thread. Returns false if the node is stopping. */
+[[nodiscard]] bool zn_inventory_read_contents(struct zn_cluster *cluster,
+                                              struct zn_contents *contents);
+
 /* ---- damage.c ---- */
 
 /* Sets aside the files that would keep a log from starting, and notes the lost logs. Call it before
@@ -290,8 +307,8 @@ void zn_creation_serve(struct zn_cluster *cluster, struct zn_answer *answer);
 
 /* ---- recover.c ---- */
 
-/* Serves zmqnet_cluster_recover(). `backup` may be NULL. The caller settles the life. */
-void zn_recover(struct zn_cluster *cluster, const char *backup, uint64_t until_us,
+/* Serves zmqnet_cluster_recover_with(). `backup` may be NULL. The caller settles the life. */
+void zn_recover(struct zn_cluster *cluster, const char *backup, bool sets_aside, uint64_t until_us,
                 struct zn_answer *answer);
 /* Deletes the backups of a recovery, once the logs have started from them. */
 void zn_recover_finish(struct zn_cluster *cluster);

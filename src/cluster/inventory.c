@@ -4,6 +4,8 @@
 #include "cluster/internal.h"
 #include "disk/driver/logstore.h"
 #include "log/actor/actor.h"
+#include "log/calls/reads.h"
+#include "log/group/group.h"
 #include "log/host/log.h"
 
 struct inventory {
@@ -78,4 +80,43 @@ int zn_inventory_check(struct zn_cluster *cluster, enum zn_operation operation,
 {
     const int rc = zn_inventory_take(cluster, diag);
     return rc != 0 ? rc : zn_catalog_check(&cluster->state.catalog, operation, diag);
+}
+
+/* ---- whether the application has written data ---- */
+
+static void on_read(int status, void *arg)
+{
+    struct zn_log_contents *log = arg;
+    if (status == 0) {
+        log->has_data = zn_group_has_data(log->raft->group);
+        log->index = zn_group_applied(log->raft->group).index;
+    }
+    zn_waiter_end(&log->waiter, status, nullptr);
+}
+
+static void start_reads(struct zn_cluster *cluster, void *arg)
+{
+    struct zn_contents *contents = arg;
+    ZN_EACH_LOG (row, &cluster->state.catalog) {
+        if (!row->open || (!row->open->actor->is_detached && zn_log_awaits_creation(row->open)))
+            continue;
+        struct zn_log_contents *log = &contents->logs[contents->n++];
+        *log = (struct zn_log_contents){.raft = row->open, .waiter = ZN_WAITER_INITIALIZER};
+        int rc = ZMQNET_ECLOSED;
+        if (!row->open->actor->is_detached)
+            rc = zn_reads_start(row->open->calls, ZN_COMMIT_US / ZN_MS, on_read, log,
+                                ZN_COMPLETION_DIRECT, ZN_NO_CHARGE);
+        if (rc != 0)
+            zn_waiter_end(&log->waiter, rc, nullptr);
+    }
+}
+
+bool zn_inventory_read_contents(struct zn_cluster *cluster, struct zn_contents *contents)
+{
+    contents->n = 0;
+    if (!zn_cluster_in_loop(cluster, start_reads, contents))
+        return false;
+    for (size_t i = 0; i < contents->n; i++)
+        zn_latch_wait(&contents->logs[i].waiter.latch);
+    return true;
 }

@@ -8,9 +8,7 @@
 #include "base/errors.h"
 #include "base/host_port.h"
 #include "cluster/internal.h"
-#include "log/calls/reads.h"
 #include "log/group/group.h"
-#include "log/host/log.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/socket.h"
@@ -78,71 +76,33 @@ static void choose_address(struct joining *j)
 
 /* ---- whether the application has written data ---- */
 
-struct contents {
-    zmqnet_raft *raft;
-    struct zn_waiter waiter;
-    bool has_data;
-    uint64_t index; /* the entry as of which `has_data` holds */
+struct emptiness {
+    struct zn_contents contents;
+    bool has_lasted;
 };
-
-struct inventory {
-    size_t n;
-    struct contents logs[ZN_RAFT_LOGS_MAX];
-    uint32_t timeout_ms;
-    bool is_still_empty;
-};
-
-static void on_read(int status, void *arg)
-{
-    struct contents *contents = arg;
-    if (status == 0) {
-        contents->has_data = zn_group_has_data(contents->raft->group);
-        contents->index = zn_group_applied(contents->raft->group).index;
-    }
-    zn_waiter_end(&contents->waiter, status, NULL);
-}
-
-static void start_reads(struct zn_cluster *cluster, void *arg)
-{
-    struct inventory *inventory = arg;
-    inventory->n = 0;
-    ZN_EACH_LOG (row, &cluster->state.catalog) {
-        if (!row->open || (!row->open->actor->is_detached && zn_log_awaits_creation(row->open)))
-            continue;
-        struct contents *contents = &inventory->logs[inventory->n++];
-        *contents = (struct contents){.raft = row->open, .waiter = ZN_WAITER_INITIALIZER};
-        int rc = ZMQNET_ECLOSED;
-        if (!row->open->actor->is_detached)
-            rc = zn_reads_start(row->open->calls, inventory->timeout_ms, on_read, contents,
-                                ZN_COMPLETION_DIRECT, ZN_NO_CHARGE);
-        if (rc != 0)
-            zn_waiter_end(&contents->waiter, rc, NULL);
-    }
-}
 
 /* A suspended log acknowledges nothing more, and its last index covers all that it has
  * acknowledged. */
 static void compare_indexes(struct zn_cluster *cluster, void *arg)
 {
-    struct inventory *inventory = arg;
+    struct emptiness *emptiness = arg;
+    const struct zn_contents *contents = &emptiness->contents;
     (void)cluster;
-    inventory->is_still_empty = true;
-    for (const struct contents *c = inventory->logs; c < inventory->logs + inventory->n; c++)
-        inventory->is_still_empty &= !c->raft->actor->is_detached &&
-                                     zn_group_summarize(c->raft->group).raft.last_index == c->index;
+    emptiness->has_lasted = true;
+    for (const struct zn_log_contents *c = contents->logs; c < contents->logs + contents->n; c++)
+        emptiness->has_lasted &= !c->raft->actor->is_detached &&
+                                 zn_group_summarize(c->raft->group).raft.last_index == c->index;
 }
 
 /* Returns 0, or the code of `diag`. */
-static int read_logs(const struct joining *j, struct inventory *inventory)
+static int read_logs(const struct joining *j, struct zn_contents *contents)
 {
-    inventory->timeout_ms = ZN_COMMIT_US / ZN_MS;
     int rc = zn_inventory_check(j->cluster, ZN_OPERATION_JOIN, j->diag);
     if (rc != 0)
         return rc;
-    if (!zn_cluster_in_loop(j->cluster, start_reads, inventory))
+    if (!zn_inventory_read_contents(j->cluster, contents))
         return zn_error_set(j->diag, ZMQNET_ECLOSED, "the machine is stopping");
-    for (struct contents *c = inventory->logs; c < inventory->logs + inventory->n; c++) {
-        zn_latch_wait(&c->waiter.latch);
+    for (const struct zn_log_contents *c = contents->logs; c < contents->logs + contents->n; c++) {
         if (c->has_data)
             rc = zn_error_set(j->diag, ZMQNET_EHASDATA,
                               "this machine already has data, which the cluster's data would "
@@ -161,15 +121,14 @@ static int read_logs(const struct joining *j, struct inventory *inventory)
  * they are suspended. */
 static int suspend_if_empty(const struct joining *j)
 {
-    struct inventory inventory = {0};
+    struct emptiness emptiness = {};
     for (;;) {
-        int rc = read_logs(j, &inventory);
+        int rc = read_logs(j, &emptiness.contents);
         if (rc == ZMQNET_EHASDATA || rc == ZMQNET_ECLOSED)
             return rc;
         if (rc == 0) {
             zn_cluster_move(j->cluster, ZN_LIFE_MOVING);
-            if (zn_cluster_in_loop(j->cluster, compare_indexes, &inventory) &&
-                inventory.is_still_empty)
+            if (zn_cluster_in_loop(j->cluster, compare_indexes, &emptiness) && emptiness.has_lasted)
                 return 0;
             zn_cluster_move(j->cluster, ZN_LIFE_INSPECTING);
             rc = zn_error_set(j->diag, ZMQNET_ESTATE,

@@ -13,6 +13,7 @@ sources = {
   'operations.c': ['cold'],
   'recover.c': ['cold'],
   'server.c': ['cold'],
+  'sources.c': ['cold'],
   'state.c': ['cold'],
   'sync.c': ['cold'],
   'system_log.c': ['cold'],

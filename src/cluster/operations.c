@@ -354,6 +354,13 @@ int zmqnet_cluster_revoke(const char *dir, const char *name, uint32_t timeout_ms
 int zmqnet_cluster_recover(const char *dir, const char *backup, uint32_t timeout_ms,
                            struct zmqnet_recovery *recovery, struct zmqnet_diag *diag)
 {
+    return zmqnet_cluster_recover_with(dir, backup, false, timeout_ms, recovery, diag);
+}
+
+int zmqnet_cluster_recover_with(const char *dir, const char *backup, bool set_aside,
+                                uint32_t timeout_ms, struct zmqnet_recovery *recovery,
+                                struct zmqnet_diag *diag)
+{
     char path[PATH_MAX];
     struct call call;
     call_begin(&call, dir, "recover", timeout_ms, diag);
@@ -365,6 +372,7 @@ int zmqnet_cluster_recover(const char *dir, const char *backup, uint32_t timeout
         refuse(&call, ZMQNET_EINVAL, "the path of the backup is empty, too long, or not UTF-8");
     if (text)
         zn_json_put(&call.request, "backup", text);
+    zn_json_put(&call.request, "set_aside", json_boolean(set_aside));
     /* A second recovery from a backup would undo the writes since the first one. */
     if (ask(&call, false) && recovery) {
         *recovery = (struct zmqnet_recovery){

@@ -183,8 +183,8 @@ static void serve(struct zn_cluster *cluster, const struct zn_cluster_request *r
     } else if (cluster->life == ZN_LIFE_NOT_SET_UP && !json_object_get(json, "backup")) {
         refuse(answer, ZMQNET_ESTATE, ZN_NOT_SET_UP_TEXT);
     } else if (is_op(json, "recover")) {
-        zn_recover(cluster, json_string_value(json_object_get(json, "backup")), deadline_of(json),
-                   answer);
+        zn_recover(cluster, json_string_value(json_object_get(json, "backup")),
+                   zn_json_is_set(json, "set_aside"), deadline_of(json), answer);
     } else if (!cluster->is_reachable) {
         refuse(answer, ZMQNET_ESTATE,
                "this machine does not listen on the network, so no other machine or client can "

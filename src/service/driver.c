@@ -146,17 +146,15 @@ static int check_version(struct zn_service_driver *driver, uint32_t version,
                          struct zmqnet_diag *diag)
 {
     const struct zn_release_options *release = &driver->core.release.options;
-    const char *name = driver->raft->actor->options->name;
     if (version > release->version)
         return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the data of %s has the version %u, but this release runs only on "
-                            "version %u. Upgrade this machine first, or use an older backup",
-                            name, version, release->version);
+                            "its data has version %u, but this release runs only on version %u",
+                            version, release->version);
     if (version != 0 && version < release->oldest_version)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the data of %s has the version %u, but this release can migrate only "
-                            "from version %u. Use a newer backup, or an older release",
-                            name, version, release->oldest_version);
+        return zn_error_set(
+            diag, ZMQNET_ECONFIG,
+            "its data has version %u, but this release can migrate only from version %u", version,
+            release->oldest_version);
     return 0;
 }
 
@@ -174,13 +172,10 @@ static int check_backup(const char *path, bool (*is_cancelled)(void *arg), void 
     rc = check_version(driver, version, diag);
     if (rc == 0 && zn_rollout_driver_rehearse(driver->rollout, backup->txn->tree, version,
                                               is_cancelled, cancel_arg, &why) != 0)
-        rc = zn_error_set(diag, why.code,
-                          "this release cannot use that data of %s: %.300s. Nothing was "
-                          "changed. %s",
-                          driver->raft->actor->options->name, why.text,
-                          why.code == ZMQNET_ECONFIG
-                              ? "Use another backup, or the release that wrote the data"
-                              : "Repeat the call later");
+        rc = zn_error_set(
+            diag, why.code, "this release cannot use that data of %s: %.300s%s",
+            driver->raft->actor->options->name, why.text,
+            why.code == ZMQNET_ECONFIG ? "" : ". Nothing was changed. Repeat the call later");
     zmqnet_backup_close(&backup);
     return rc;
 }

@@ -26,7 +26,6 @@
 #define CLONE_TIMEOUT_MS 2000
 #define REHEARSAL_POLL_US (100 * ZN_MS)
 #define REHEARSAL_START_US (10 * ZN_SECOND)
-#define BACKUPS_DIRECTORY "upgrades" /* beside the log's data directory */
 #define BACKUPS_KEPT 2
 
 /* The services of a node that migrate together. Only the loop uses the arrays. */
@@ -480,11 +479,11 @@ static int open_backups(struct zn_rollout_driver *driver, struct zmqnet_diag *di
 {
     const struct zn_actor *actor = driver->options.raft->actor;
     struct zmqnet_raft_options options = *actor->options;
-    char dir[PATH_MAX + sizeof BACKUPS_DIRECTORY];
+    char dir[PATH_MAX + sizeof ZN_UPGRADES_DIR];
     if (zn_file_absolute(options.data_dir, dir) != 0)
         return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, options.data_dir, ": %s",
                                      strerror(errno));
-    stpcpy(strrchr(dir, '/') + 1, BACKUPS_DIRECTORY);
+    stpcpy(strrchr(dir, '/') + 1, ZN_UPGRADES_DIR);
     options.backups = (struct zmqnet_backup_schedule){.dir = dir, .keep = BACKUPS_KEPT};
     return zn_backup_schedule_open(&driver->backups, actor->node, &options, diag);
 }

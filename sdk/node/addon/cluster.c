@@ -109,8 +109,8 @@ static int run_revoke(struct operation *op)
 
 static int run_recover(struct operation *op)
 {
-    return zmqnet_cluster_recover(op->dir.value, op->path.value, op->timeout_ms, &op->recovery,
-                                  &op->diag);
+    return zmqnet_cluster_recover_with(op->dir.value, op->path.value, op->set_aside, op->timeout_ms,
+                                       &op->recovery, &op->diag);
 }
 
 static napi_value token_to_js(napi_env env, const struct operation *op)

@@ -111,6 +111,7 @@ CALLS = {
     "cluster_grant": "grant",
     "cluster_revoke": "revoke",
     "cluster_recover": "recover",
+    "cluster_recover_with": "recover",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {

@@ -133,10 +133,11 @@ static PyObject *cluster_recover(PyObject *module, PyObject *args)
     struct call call = {0};
     struct zmqnet_recovery report = {0};
     const char *backup;
-    if (!PARSE("O&", py_to_name, &backup))
+    int set_aside;
+    if (!PARSE("O&p", py_to_name, &backup, &set_aside))
         return NULL;
-    PY_BLOCKING(call.status =
-                    zmqnet_cluster_recover(call.dir, backup, call.timeout_ms, &report, &call.diag));
+    PY_BLOCKING(call.status = zmqnet_cluster_recover_with(call.dir, backup, set_aside,
+                                                          call.timeout_ms, &report, &call.diag));
     return Py_BuildValue("iN(NIN)", call.status, py_text(call.diag.text),
                          PyBool_FromLong(report.may_have_lost_writes), report.dropped_n,
                          py_text(report.text));

@@ -306,6 +306,42 @@ with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
     passes(mesh, program)
 
 
+def test_a_recovery_without_a_backup_restarts_a_lost_service_and_keeps_the_other(mesh):
+    program = """
+import shutil
+with zmqnet.open_all(Shop, Rota, **place("alpha")) as (shop, rota):
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (1, 1)
+shutil.rmtree("alpha/log/raft-Rota")
+with zmqnet.open_all(Shop, Rota, wait=False, **place("alpha")) as (shop, rota):
+    until(lambda: "data_lost" in [problem.code for problem in rota.health().problems])
+    assert "data of Rota is lost" in shop.cluster.recover().text
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (2, 1)
+"""
+    passes(mesh, program)
+
+
+def test_undoing_a_migration_leaves_a_service_that_was_migrated_earlier_alone(mesh):
+    program = """
+import dataclasses
+def migrated(service):
+    members = {"to_2": zmqnet.migration(2)(lambda data: None)}
+    return dataclasses.dataclass(type(service.__name__, (service,), members))
+
+zmqnet.open_all(Shop, Rota, **place("alpha")).close()
+with zmqnet.open_all(Shop, migrated(Rota), **place("alpha")) as (shop, rota):
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (1, 1)
+with zmqnet.open_all(migrated(Shop), migrated(Rota), **place("alpha")) as (shop, rota):
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (2, 2)
+with zmqnet.open_all(Shop, migrated(Rota), wait=False, **place("alpha")) as (shop, rota):
+    until(lambda: "no_release" in [problem.code for problem in shop.health().problems])
+    with raises(zmqnet.Error, match="upgrades"):
+        shop.cluster.recover()
+    shop.cluster.recover("alpha/upgrades")
+    assert (shop.call(Shop.sell), rota.call(Rota.next)) == (2, 3)
+"""
+    passes(mesh, program)
+
+
 def test_a_backup_of_one_service_says_that_later_writes_of_the_others_are_lost(mesh):
     program = """
 shop, rota = zmqnet.open_all(Shop, Rota, **place("alpha"))

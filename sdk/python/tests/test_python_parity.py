@@ -45,6 +45,7 @@ COUNTERPARTS = {
         f"Cluster.{name}": f"cluster_{name}"
         for name in "invite join wait remove meet rotate grant revoke recover".split()
     },
+    "Cluster.recover(set_aside)": "cluster_recover_with",
     "Replica(peers)": "cluster_open",
     "Replica.cluster_state": "cluster_check",
     **{

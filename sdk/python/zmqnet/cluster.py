@@ -150,16 +150,24 @@ class Cluster:
 
     # ---- recovery ----
 
-    def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
+    def recover(
+        self, backup: Path | None = None, *, set_aside: bool = False, timeout: float | None = None
+    ) -> Recovery:
         """Continue with this machine alone, after a majority was lost, or from a backup.
 
         Without a `backup`, the call takes the latest data from the machines that still answer, and
         is refused while the cluster works. Clients keep their access, and the other machines need
         new tokens. By default there is no `timeout`, because a large log takes long to copy.
 
+        backup     A backup file, or a directory of backups. From a directory, each log takes its
+                   newest backup that this release can run.
+        set_aside  Lets a sole machine that has data take the backup of another installation.
+                   Without it, the call raises HasData.
+
         Afterwards the machine is opened again, as after join()."""
+        check_flags(set_aside=set_aside)
         path = os.fsencode(os.path.abspath(backup)) if backup else None
-        return Recovery(*self._run(lib.cluster_recover, timeout, path))
+        return Recovery(*self._run(lib.cluster_recover, timeout, path, set_aside))
 
     def old_copies(self, *, delete: Path | None = None) -> list[OldCopy]:
         """List the data that was set aside on this machine. Nothing deletes it by itself.
@@ -243,10 +251,12 @@ class AsyncCluster:
         await asyncio.to_thread(self._cluster.revoke, name, timeout=timeout)
 
     async def recover(
-        self, backup: Path | None = None, *, timeout: float | None = None
+        self, backup: Path | None = None, *, set_aside: bool = False, timeout: float | None = None
     ) -> Recovery:
         """See Cluster.recover()."""
-        return await asyncio.to_thread(self._cluster.recover, backup, timeout=timeout)
+        return await asyncio.to_thread(
+            self._cluster.recover, backup, set_aside=set_aside, timeout=timeout
+        )
 
     async def old_copies(self, *, delete: Path | None = None) -> list[OldCopy]:
         """See Cluster.old_copies()."""

@@ -146,8 +146,8 @@ class Unchanged(Error):
 
 
 class HasData(Error):
-    """A machine did not join a cluster, because the application has written data on it. Nothing was
-    changed. To join anyway, pass set_aside=True."""
+    """A machine did not join a cluster, or did not take the backup of another installation, because
+    the application has written data on it. Nothing was changed. To confirm, pass set_aside=True."""
 
 
 class Refused(Error):

@@ -502,7 +502,9 @@ def test_a_cluster_refuses_a_backup_from_before_a_join(machines):
     assert "another installation" in error.text and members(alpha) == ["alpha", "bravo"]
     report = bravo.cluster("recover", backup="sibling.backup", timeout=120)
     assert "another installation" not in report["text"] and bravo.query(KEYS) == ["rum", "tea"]
-    report = bravo.cluster("recover", backup="empty.backup", timeout=120)
+    error = fails("EHASDATA", bravo.cluster, "recover", backup="empty.backup", timeout=120)
+    assert "another installation" in error.text and bravo.query(KEYS) == ["rum", "tea"]
+    report = bravo.cluster("recover", backup="empty.backup", set_aside=True, timeout=120)
     assert "another installation" in report["text"]
 
 
@@ -580,7 +582,7 @@ def test_a_backup_with_another_schema_is_refused(machines):
     other = machines.open("bravo", SHOP | {"tables": {}, "fields": {"stock": ["int", 0]}})
     assert other.ask("backup", path="other.backup")
     [alpha] = machines.cluster_of(1)
-    error = fails("ECONFIG", alpha.cluster, "recover", backup="other.backup", timeout=120)
+    error = fails("ECONFIG", alpha.cluster, "recover", backup="other.backup", set_aside=True, timeout=120)
     assert "Nothing was changed" in error.text and alpha.query(KEYS) == ["tea"]
 
 
@@ -659,7 +661,7 @@ def test_a_staging_machine_that_recovers_from_a_backup_is_a_paused_copy(machines
     staging = machines.open("bravo", environment={"ZMQNET_RESTORE_AS_COPY": "1"})
     assert staging.operator("resume") is False
     for _ in "with the variable", "a refresh without it":
-        staging.cluster("recover", backup="production.backup", timeout=120)
+        staging.cluster("recover", backup="production.backup", set_aside=True, timeout=120)
         assert staging.query(KEYS) == ["tea"] and staging.operator("resume") is True
         staging.close()
         staging = machines.open("bravo")

@@ -14,6 +14,9 @@
     "the log does not use the service core, so it has no timers, no tasks, and no clock that can " \
     "be reset"
 
+/* Beside the data directory: the backups that a service takes before its migrations. */
+#define ZN_UPGRADES_DIR "upgrades"
+
 /* What the log knows at the end of a turn. */
 struct zn_extension_facts {
     uint64_t now_us;
@@ -58,8 +61,9 @@ struct zn_extension {
     /* Returns whether the program has stored anything. Runs like the program's callbacks. */
     bool (*has_data)(zmqnet_txn *txn, void *arg);
     /* Returns 0 if the program's release can run on the data of this backup, or has migrated a copy
-     * of that data. Otherwise returns the code of `diag`. One thread at a time. Blocks until it is
-     * done, or until is_cancelled(cancel_arg) is true. */
+     * of that data. Otherwise returns the code of `diag`, whose text for ZMQNET_ECONFIG is only the
+     * reason. One thread at a time. Blocks until it is done, or until is_cancelled(cancel_arg) is
+     * true. */
     int (*check_backup)(const char *path, bool (*is_cancelled)(void *arg), void *cancel_arg,
                         struct zmqnet_diag *diag, void *arg);
 

@@ -48,8 +48,10 @@ static void report_no_release(struct zn_findings *f, const struct zn_survey_log 
                   r->log->data_version);
     else
         ZN_ADVISE(f, "Start a release that has the migrations at any member.");
-    ZN_ADVISE(f, "If such a member is down, start it. To undo a migration instead, restore the "
-                 "backup in `upgrades` of the member that has migrated.");
+    ZN_ADVISE(f,
+              "If such a member is down, start it. To undo a migration instead, restore the "
+              "backup in `upgrades` of the member that has migrated%s",
+              f->is_managed ? ": zmqnet cluster recover DIR/upgrades --data DIR" : ".");
 }
 
 bool zn_releases_check_writes(struct zn_findings *f, const struct zn_survey_log *r)

@@ -29,7 +29,8 @@ struct search {
     int dir;
     struct candidate *all;
     size_t n, max;
-    int error; /* the errno that has made the list incomplete, or 0 */
+    int error;                     /* the errno that has made the list incomplete, or 0 */
+    char unreadable[NAME_MAX + 1]; /* the file with that error; "": the directory */
 };
 
 bool zn_choice_is_foreign(const struct zn_identity *a, const struct zn_identity *b)
@@ -75,10 +76,12 @@ static bool read_candidate(struct search *s, const char *name, struct candidate 
     (void)snprintf(c->name, sizeof c->name, "%s", name);
     if (zn_snapshot_open_named(&reader, s->dir, name, &fault) != 0 ||
         zn_snapshot_begin_payload(&reader, &fault) != 0) {
-        if (fault.error == ENOMEM || fault.error == EMFILE || fault.error == ENFILE)
-            s->error = fault.error;
         reject(c, true, fault.what);
         is_of_log = may_be_of_log(name, o->log);
+        if (fault.error != 0 && (is_of_log || !(fault.is_unreadable || fault.error == EACCES))) {
+            s->error = fault.error;
+            stpcpy(s->unreadable, name);
+        }
     } else {
         c->identity = reader.label.identity;
         c->term = reader.header.of.term;
@@ -257,7 +260,8 @@ int zn_choice_make(struct zn_choice *choice, const struct zn_choice_options *opt
     zn_fs_close(&s.dir);
     if (s.error != 0)
         rc = zn_error_set_for_path(diag, ZMQNET_ESYSTEM, options->dir,
-                                   " cannot be read: %s. Nothing was changed", strerror(s.error));
+                                   "/%.200s" ZN_UNREADABLE_BACKUP_FORMAT, s.unreadable,
+                                   strerror(s.error));
     else if (s.n > 0)
         rc = choose(&s, choice, diag);
     free(s.all);

@@ -11,7 +11,8 @@
  *      the last entry decide (log/protocols/survivors.h).
  *   4. Nothing is chosen if these rules cannot order the backups that qualify, because only a
  *      person knows which of two unrelated logs has the right data.
- *   5. A backup that is damaged, or that the caller rejects, is skipped for the next older one.
+ *   5. A backup that is damaged, or that the caller rejects, is skipped for the next older one. A
+ *      backup that cannot be read is not skipped, because the error may pass.
  */
 #ifndef ZN_LOG_BACKUP_CHOICE_H
 #define ZN_LOG_BACKUP_CHOICE_H
@@ -19,6 +20,10 @@
 #include <limits.h>
 
 #include "disk/files/snapshot_file.h"
+
+/* Follows the path of a backup, and takes the cause. */
+#define ZN_UNREADABLE_BACKUP_FORMAT                                                                \
+    " cannot be read: %s. Nothing was changed. Remove that cause, or pass another backup file"
 
 struct zn_choice_options {
     const char *dir;

@@ -88,6 +88,11 @@ struct zn_identity zn_group_identity(const struct zn_group *group)
     return group->bootstrap.durable.identity;
 }
 
+uint64_t zn_group_restored_index(const struct zn_group *group)
+{
+    return group->startup.origin.backup_index;
+}
+
 struct zn_bootstrap *zn_group_bootstrap(struct zn_group *group) { return &group->bootstrap; }
 
 struct zn_group_summary zn_group_summarize(const struct zn_group *group)

@@ -271,6 +271,8 @@ uint64_t zn_group_copy_bytes(const struct zn_group *group);
 struct zn_identity zn_group_identity(const struct zn_group *group);
 /* For the owner, which sets the stance, and then calls zn_group_owner_changed(). */
 struct zn_bootstrap *zn_group_bootstrap(struct zn_group *group);
+/* Returns the last entry of the backup from which the group has started, or 0. */
+uint64_t zn_group_restored_index(const struct zn_group *group);
 /* Returns whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
 /* Returns the number of voters in the group's configuration, whether they are listed or not. */

@@ -305,11 +305,33 @@ static void damage_alone(struct sim_host *host)
     sim_excuse_end(SIM_REASON_LOST_FILES, host);
 }
 
+/* The first log still has a leader, and must keep all of its appends. */
+static void lose_second_log(struct sim_host *host)
+{
+    const struct sim_path path = sim_path_of_subdirectory(1);
+    sim_service_kill(host);
+    const uint64_t intact = sim_ledger_floor(sim_fleet.log_id);
+    sim_note(SIM_STORY, host->name, "loses %s", path.text);
+    sim_deploy_forget_state(&host->logs[1]);
+    unlink_durably(find(host, path.text)->parent, strrchr(path.text, '/') + 1);
+    sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
+    sim_service_start(host);
+    if (!needs_recovery(host, sim_now_us()))
+        SIM_FAIL(DURABILITY, host, "serves a log that it has lost");
+    sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .floor = intact});
+    sim_excuse_end(SIM_REASON_LOST_FILES, host);
+}
+
 /* docs/guides/runbook.md: "A recovery without a backup continues with the data that is still
  * intact". Here that is everything before one record in the middle of the WAL. */
 static void damage_without_backup(struct sim_host *host)
 {
     sim_managed_shrink_to(host);
+    if (sim_fleet_count_served_logs(host) > 1 && sim_one_in(2)) {
+        sim_managed_await_calls(host);
+        lose_second_log(host);
+        return;
+    }
     sim_managed_await_calm();
     uint64_t intact = sim_ledger_floor(sim_fleet.log_id);
     sim_managed_await_calls(host);
@@ -325,7 +347,8 @@ static void damage_without_backup(struct sim_host *host)
     sim_service_start(host);
     if (!needs_recovery(host, sim_now_us()))
         SIM_FAIL(DURABILITY, host, "serves although its WAL is corrupt");
-    sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .floor = intact});
+    sim_managed_recover_on(
+        (struct sim_recovery_terms){.survivor = host, .floor = intact, .is_certain_loss = true});
     sim_excuse_end(SIM_REASON_LOST_FILES, host);
     sim_nemesis_resume();
 }

@@ -107,7 +107,8 @@ static int run(struct sim_operation *op)
         return zmqnet_cluster_grant(dir, op->name, ZMQNET_RIGHT_SEND, op->path, TIMEOUT_MS, diag);
     case SIM_OPERATION_REVOKE: return zmqnet_cluster_revoke(dir, op->name, TIMEOUT_MS, diag);
     case SIM_OPERATION_RECOVER:
-        return zmqnet_cluster_recover(dir, op->path, 3 * TIMEOUT_MS, &op->recovery, diag);
+        return zmqnet_cluster_recover_with(dir, op->path, op->sets_aside, 3 * TIMEOUT_MS,
+                                           &op->recovery, diag);
     case SIM_OPERATION_BACKUP:
     case SIM_OPERATION_HEALTH:
     case SIM_OPERATION_CALL: break;
@@ -133,7 +134,7 @@ static void *operation_main(void *arg)
 static void note_recovery(const struct sim_operation *op, uint64_t floor)
 {
     auto second = &sim_fleet.second;
-    if (op->rc == ZMQNET_ECONFIG || op->rc == ZMQNET_ESTATE)
+    if (op->rc == ZMQNET_ECONFIG || op->rc == ZMQNET_ESTATE || op->rc == ZMQNET_EHASDATA)
         return;
     if (op->rc != 0 || op->recovery.may_have_lost_writes)
         second->promised = 0;

@@ -39,12 +39,10 @@ enum sim_recovery {
 };
 
 enum sim_damage {
-    SIM_DAMAGE_MINORITY, /* one machine loses a log, and must heal by itself */
-    SIM_DAMAGE_ALONE,    /* the only machine must heal, or must ask for a recovery */
-    SIM_DAMAGE_MAJORITY, /* half or more of the voters lose a log, and the cluster recovers */
-    /* The only machine recovers what is intact of its WAL. Random seeds do not draw this variant,
-     * because it meets a known defect. */
-    SIM_DAMAGE_WITHOUT_BACKUP,
+    SIM_DAMAGE_MINORITY,       /* one machine loses a log, and must heal by itself */
+    SIM_DAMAGE_ALONE,          /* the only machine must heal, or must ask for a recovery */
+    SIM_DAMAGE_MAJORITY,       /* half or more of the voters lose a log, and the cluster recovers */
+    SIM_DAMAGE_WITHOUT_BACKUP, /* the only machine recovers what is intact of its WAL */
 };
 
 /* What happens between the taking of an image and its return. */

@@ -55,10 +55,9 @@ static void change_keys_without(struct sim_host *survivor)
 
 /* ---- one recovery ---- */
 
-/* Writes a directory like that of `zmqnet backup --all`. */
+/* Fills a directory like that of `zmqnet backup --all`. */
 static void back_up_all(struct sim_host *host, const char *directory)
 {
-    sim_disk_replace(host->machine->disk, directory, true);
     for (unsigned log = 0; log < sim_fleet_count_served_logs(host); log++) {
         const struct sim_path subdirectory = sim_path_of_subdirectory(log);
         char path[2 * sizeof subdirectory.text];
@@ -68,11 +67,31 @@ static void back_up_all(struct sim_host *host, const char *directory)
     }
 }
 
+/* Adds a backup of the first log to a directory. A recovery must not choose that backup. */
+static void add_decoy(struct sim_host *host, const char *directory, bool is_corrupt)
+{
+    struct sim_link file = {};
+    char path[2 * sizeof file.name];
+    stpcpy(file.name, is_corrupt ? "corrupt.backup" : "superseded.backup");
+    snprintf(path, sizeof path, "%s/%s", directory, file.name);
+    sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = path}, host);
+    file.inode = sim_disk_find(host->machine->disk, path);
+    if (is_corrupt)
+        sim_disks_corrupt_file(host, directory, &file, true);
+    sim_managed_await_calls(host);
+}
+
 struct sim_backup sim_managed_back_up(struct sim_host *host, bool is_of_all_logs)
 {
     static unsigned backups_n;
-    struct sim_backup backup = {.floor = sim_ledger_floor(sim_fleet.log_id)};
+    struct sim_backup backup = {};
+    const bool has_decoys = is_of_all_logs && sim_one_in(2);
     snprintf(backup.path, sizeof backup.path, "/data/backup%u", ++backups_n);
+    if (is_of_all_logs)
+        sim_disk_replace(host->machine->disk, backup.path, true);
+    if (has_decoys)
+        add_decoy(host, backup.path, false);
+    backup.floor = sim_ledger_floor(sim_fleet.log_id);
     if (is_of_all_logs)
         back_up_all(host, backup.path);
     else
@@ -80,6 +99,8 @@ struct sim_backup sim_managed_back_up(struct sim_host *host, bool is_of_all_logs
             &(struct sim_operation){.kind = SIM_OPERATION_BACKUP, .path = backup.path}, host);
     sim_managed_await_calls(host);
     backup.later = sim_site_of(host)->appends[0].link;
+    if (has_decoys)
+        add_decoy(host, backup.path, true);
     sim_managed_take_break();
     return backup;
 }
@@ -121,6 +142,9 @@ static void check_report(const struct recovery *recovery, const struct zmqnet_re
                  report->dropped_n);
     if (recovery->terms.backup && !report->may_have_lost_writes)
         SIM_FAIL(CLUSTER, host, "recovers from a backup, and reports that nothing is lost");
+    if (recovery->terms.is_certain_loss && !is_repeat &&
+        !strstr(report->text, "later writes are lost"))
+        SIM_FAIL(CLUSTER, host, "has lost appends for certain, but reports: %s", report->text);
 }
 
 /* Returns whether the report says that nothing is lost. A report may be lost in a crash. The
@@ -341,6 +365,7 @@ static void try_foreign_backup(struct sim_host *host)
                          outsider);
     sim_managed_copy_backup(outsider, path, host);
     sim_managed_wipe(outsider);
+    sim_managed_await_calls(host); /* a sole machine without data would take the backup */
     check_refusal(host, SIM_COPIED_BACKUP, "its backup is of another installation");
 }
 
@@ -348,7 +373,7 @@ static uint32_t recover_once(struct sim_host *host, enum sim_recovery how)
 {
     struct sim_backup backup;
     struct sim_recovery_terms terms = {.survivor = host};
-    if (sim_fleet_has_log() && sim_fleet_count_machines() > 1 && sim_one_in(4))
+    if (sim_fleet_has_log() && sim_one_in(4))
         try_foreign_backup(host);
     if (how == SIM_RECOVERY_FROM_BACKUP) {
         if (sim_one_in(3))

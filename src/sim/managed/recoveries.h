@@ -5,6 +5,7 @@
  *   - The recovered log contains what the terms require. Without a backup, it also contains every
  *     acknowledged append if the cluster had two voters, or if the report says so.
  *   - After a recovery from a backup, the log contains no later append, and the report admits that.
+ *   - From a directory, the recovery takes the newest backup that is not corrupt.
  *   - The report counts the dropped machines. Each of them is fenced, and then refuses to recover.
  */
 #ifndef ZN_SIM_MANAGED_RECOVERIES_H
@@ -24,6 +25,7 @@ struct sim_recovery_terms {
     const struct sim_backup *backup; /* or nullptr */
     uint64_t floor;                  /* a list that the recovered log must contain, or 0 */
     bool is_reverted;                /* the survivor has lost appends, and cannot know that */
+    bool is_certain_loss; /* no machine has the last appends, and the report must say so */
 };
 
 /* Backs up all logs into a directory, or only the first log into a file. */

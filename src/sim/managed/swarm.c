@@ -113,8 +113,6 @@ static struct sim_step draw_recipe(const struct sim_plan *plan, struct zn_rand *
     step.target = one_in(r, 4) ? SIM_TARGET_LEADER : below(r, MACHINES);
     step.for_ms = any_magnitude(r, 3000);
     step.amount = below(r, sim_actions[step.action].amount_max + 1);
-    if (step.action == SIM_DO_DAMAGE)
-        step.amount = below(r, SIM_DAMAGE_WITHOUT_BACKUP);
     if (step.action == SIM_DO_FLIP_BIT || step.action == SIM_DO_LOSE_FILE)
         step.amount = 1 + below(r, 3);
     if (step.action == SIM_DO_EXPEL && one_in(r, 2))

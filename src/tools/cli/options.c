@@ -88,7 +88,7 @@ const struct zn_option zn_option_rows[] = {
     {"join-file", 0, TEXT, ON(serve) | ON(cluster), AT(join_file), "FILE", NULL,
      "join with the token in this file", 0, 0},
     {"set-aside", 0, FLAG, ON(serve) | ON(cluster), AT(set_aside), NULL, NULL,
-     "join even if there is data, and keep that data in another directory", 0, 0},
+     "take another installation's data even if there is data, which is kept", 0, 0},
     {"advertise", 0, TEXT, ON(serve), AT(advertise), "HOST[:PORT]", NULL,
      "where the other machines of a managed cluster reach this one", 0, 0},
     {"data", 0, TEXT, ON(cluster), AT(data), "DIR", NULL,

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from support.cluster import Counters
+from support.disks import flip
 from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
@@ -93,6 +94,53 @@ def test_without_a_backup_a_sole_machine_continues_with_what_is_intact():
         has_lost_data(cluster)
         assert cluster.operate("recover", "--json").json["may_have_lost_writes"]
         assert cluster.count() == 2
+
+
+def test_a_recovery_keeps_the_writes_before_a_flipped_bit_and_reports_the_others():
+    with Counters(1) as cluster:
+        cluster.create("alpha")
+        segment = cluster.dir / "alpha/log/wal-1"
+        assert [cluster.count() for _ in range(3)] == [1, 2, 3]
+        blocks = -(-len(segment.read_bytes().rstrip(b"\0")) // 4096)
+        assert [cluster.count() for _ in range(3)] == [4, 5, 6]
+        cluster.kill("alpha")
+        flip(segment, blocks * 4096)
+        cluster.begin("alpha")
+        has_lost_data(cluster)
+        report = cluster.operate("recover").out
+        assert "all later writes are lost" in report and "missing" not in report
+        assert cluster.count() == 4
+
+
+def test_a_recovery_takes_the_newest_usable_backup_in_a_directory():
+    with Counters(1) as cluster:
+        backups = cluster.dir / "backups"
+        backups.mkdir()
+        cluster.create("alpha")
+        for name in "z.backup", "good.backup", "corrupt.backup":
+            cluster.count()
+            assert cluster.at("alpha", "backup", backups / name).code == 0
+        flip(backups / "corrupt.backup", 100)
+        cluster.kill("alpha")
+        shutil.rmtree(cluster.dir / "alpha/log")
+        cluster.begin("alpha")
+        has_lost_data(cluster)
+        report = cluster.operate("recover", backups).out
+        assert "the backup good.backup" in report and "skipped: corrupt.backup" in report
+        assert cluster.count() == 3
+
+
+def test_a_sole_machine_with_data_takes_a_foreign_backup_only_with_consent():
+    with Counters(2) as cluster:
+        (cluster.dir / "backups").mkdir()
+        cluster.create("alpha")
+        cluster.create("bravo")
+        assert [cluster.count("bravo"), cluster.count("bravo"), cluster.count()] == [1, 2, 1]
+        assert cluster.at("bravo", "backup", "backups/bravo.backup").code == 0
+        for source in "backups", "backups/bravo.backup":
+            assert "--set-aside" in cluster.fails("recover", source)
+        cluster.operate("recover", "backups", "--set-aside")
+        assert cluster.count() == 3
 
 
 def test_a_directory_that_was_only_missing_is_used_when_it_is_back():

@@ -41,9 +41,11 @@ class ServiceCluster(Cluster):
             "this machine has joined", since, timeout or lib.CLUSTER_TIMEOUT_MS / 1000
         )
 
-    def recover(self, backup: Path | None = None, *, timeout: float | None = None) -> Recovery:
+    def recover(
+        self, backup: Path | None = None, *, set_aside: bool = False, timeout: float | None = None
+    ) -> Recovery:
         since = time.monotonic()
-        recovery = super().recover(backup, timeout=timeout)
+        recovery = super().recover(backup, set_aside=set_aside, timeout=timeout)
         # The start takes longer the more data was copied.
         limit = lib.CLUSTER_TIMEOUT_MS / 1000 + START_FACTOR * (time.monotonic() - since)
         self._await_service(

@@ -118,8 +118,9 @@ static int revoke_client(struct invocation *call)
 static int recover(struct invocation *call)
 {
     static struct zmqnet_recovery recovery;
-    int rc = zmqnet_cluster_recover(call->o->data, call->args_n > 0 ? call->args[0] : NULL,
-                                    call->timeout_ms, &recovery, &call->diag);
+    int rc =
+        zmqnet_cluster_recover_with(call->o->data, call->args_n > 0 ? call->args[0] : NULL,
+                                    call->o->set_aside, call->timeout_ms, &recovery, &call->diag);
     if (rc != 0)
         return rc;
     rc = await_machine(call, "recovery");

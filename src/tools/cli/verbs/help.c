@@ -104,7 +104,7 @@ static const char *const notes[ZN_VERBS_N] = {
         "  rotate           give this machine a new key\n"
         "  grant NAME FILE  give a client access, and write the one file that it needs\n"
         "  revoke NAME      end a client's access\n"
-        "  recover [FILE]   continue with this machine alone, or from the backup in FILE\n",
+        "  recover [PATH]   continue with this machine alone, or from the backups in PATH\n",
     [ZN_VERB_bench] =
         "\nWithout --rate, a client sends its next message when it receives an answer. With\n"
         "--rate, messages are due on a fixed schedule, and latency is measured from the\n"
