@@ -5,6 +5,8 @@
 #include <pthread.h>
 #include <stdint.h>
 
+#include "os/seat.h"
+
 /* The sizes of stacks. We choose them, because the default is 128 KiB with musl, and depends on
  * `ulimit -s` with glibc. */
 enum zn_stack {
@@ -21,6 +23,10 @@ bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *
 void zn_thread_join(pthread_t thread);
 void zn_thread_detach(pthread_t thread);
 void zn_thread_yield(void);
+/* Returns whether the process certainly has no thread besides the caller and the threads from
+ * zn_thread_start(). Blocks for about a second before it returns false, because a thread that is
+ * just starting or ending looks like one of the program. */
+[[nodiscard]] bool zn_thread_is_only_one_of_program();
 
 /* Returns whether `data` points into the part of this thread's stack that lies below `frame`. If a
  * function passes its __builtin_frame_address(0), that part contains the local variables of the
@@ -50,6 +56,7 @@ struct zn_thread_locals {
         bool is_known;
         uintptr_t low, high;
     } stack;
+    struct zn_seat node_seat, log_seat; /* for a replica that this thread is reopening */
 };
 extern thread_local struct zn_thread_locals zn_this_thread;
 

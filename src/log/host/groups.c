@@ -6,6 +6,7 @@
 
 #include "log/host/internal.h"
 #include "log/host/shards/shards.h"
+#include "os/thread.h"
 
 void zn_log_status_get(zmqnet_raft *handle, struct zmqnet_raft_status *status)
 {
@@ -94,5 +95,5 @@ void zn_groups_free(struct zn_log *log)
     pthread_mutex_destroy(&log->problem_lock);
     pthread_mutex_destroy(&log->release_lock);
     free(log->option_strings);
-    free(log);
+    zn_seat_leave(&zn_this_thread.log_seat, log);
 }

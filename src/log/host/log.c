@@ -52,9 +52,13 @@ static bool copy_options(struct zn_log *log, const struct zmqnet_raft_options *o
 /* NULL: out of memory. */
 static struct zn_log *new_log(const struct zmqnet_raft_options *options, uint32_t groups_n)
 {
-    struct zn_log *log = calloc(1, sizeof *log + groups_n * sizeof *log->groups);
+    const size_t bytes = sizeof(struct zn_log) + groups_n * sizeof(zmqnet_raft *);
+    const bool may_take_seat =
+        groups_n == 1 && !(options->name && zn_name_is_system_log(options->name));
+    struct zn_log *log =
+        may_take_seat ? zn_seat_take(&zn_this_thread.log_seat, bytes) : calloc(1, bytes);
     if (!log || !copy_options(log, options)) {
-        free(log);
+        zn_seat_leave(&zn_this_thread.log_seat, log);
         return NULL;
     }
     log->handle.log = log;

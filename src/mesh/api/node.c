@@ -64,6 +64,7 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
     if (node->channels_n == ZN_CHANNELS_MAX)
         return ZMQNET_EFULL;
     node->channels[node->channels_n++] = (struct zn_channel){channel, own};
+    node->was_used = true;
     return 0;
 }
 
@@ -75,6 +76,7 @@ int zmqnet_observe(zmqnet_node *node, const struct zmqnet_callbacks *callbacks)
     if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (callbacks != NULL))
         return ZMQNET_ESTATE;
     node->callbacks = own;
+    node->was_used = true;
     node->callbacks_logger = (struct zn_logger){node->callbacks.logger, node->callbacks.arg,
                                                 node->callbacks.log_level, NULL};
     node->logger.next = callbacks ? &node->callbacks_logger : NULL;

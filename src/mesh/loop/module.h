@@ -96,6 +96,9 @@ int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_
 zmqnet_peers *zn_node_latest_peers(zmqnet_node *node);
 /* Tells the node that the program has opened a log. Must be called before the node runs. */
 void zn_node_note_log(zmqnet_node *node);
+/* Returns whether, since the last call of this function, the node has been started, has been given
+ * a call, or has got a log, a channel or an observer. */
+bool zn_node_take_use(zmqnet_node *node);
 /* Whether a client is tied to one replica by options.via. Any thread. */
 bool zn_node_has_via(const zmqnet_node *client);
 /* Returns the contact of the replica with this index, from the last peers file or

@@ -331,7 +331,7 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
                      struct zn_key_pair *keys, const struct zmqnet_options *o,
                      struct zmqnet_diag *diag)
 {
-    zmqnet_node *node = calloc(1, sizeof *node);
+    zmqnet_node *node = zn_seat_take(&zn_this_thread.node_seat, sizeof *node);
     if (!node) {
         zn_key_pair_free(&keys);
         return zn_error_set(diag, ZMQNET_ENOMEM, "cannot open the node: out of memory");
@@ -400,7 +400,13 @@ bool zn_node_is_managed(const zmqnet_node *node) { return node->manager != NULL;
 
 void zn_node_suspend(zmqnet_node *node, bool is_suspended) { node->is_suspended = is_suspended; }
 
-void zn_node_note_log(zmqnet_node *node) { node->has_logs = true; }
+void zn_node_note_log(zmqnet_node *node)
+{
+    node->has_logs = true;
+    node->was_used = true;
+}
+
+bool zn_node_take_use(zmqnet_node *node) { return atomic_exchange(&node->was_used, false); }
 
 zmqnet_peers *zn_node_latest_peers(zmqnet_node *node)
 {
@@ -702,6 +708,8 @@ static int reopen_after_fork(zmqnet_node *node)
 
 int zn_node_enter(zmqnet_node *node)
 {
+    if (!atomic_load_explicit(&node->was_used, memory_order_relaxed))
+        node->was_used = true;
     if (!zn_node_is_inherited(node))
         return 0;
     if (node->self >= 0)
@@ -767,6 +775,6 @@ void zn_node_free(zmqnet_node **handle)
     zn_peers_drop(&node->pinned);
     pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);
-    free(node);
+    zn_seat_leave(&zn_this_thread.node_seat, node);
     *handle = NULL;
 }

@@ -160,6 +160,7 @@ struct zmqnet_node {
     pthread_t thread;         /* the loop's thread, if `threaded` is set */
     sigset_t signal_mask;     /* see zn_node_signal_mask() */
     atomic_bool threaded;
+    atomic_bool was_used;    /* see zn_node_take_use() */
     struct zn_latch left;    /* opened when the loop's thread has left the loop */
     struct zn_latch drained; /* opened when the module's `drain` has returned */
     atomic_uint opened;      /* the fork generation of the process that opened the node */

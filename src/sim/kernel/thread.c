@@ -11,6 +11,9 @@
 
 thread_local struct zn_thread_locals zn_this_thread;
 
+/* Every simulated program makes its calls in another thread. */
+bool zn_thread_is_only_one_of_program() { return false; }
+
 bool zn_thread_start(pthread_t *thread, enum zn_stack stack, void *(*run)(void *arg), void *arg)
 {
     (void)stack;
