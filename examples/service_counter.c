@@ -32,15 +32,10 @@ int main(void)
 {
     const struct zmqnet_raft_options log = {.program = "counter", .execute = next};
     struct zmqnet_diag diag;
-    int rc;
-    do { /* a join or a recovery replaces the data, and the service then starts again */
-        zmqnet_service *counter;
-        rc = zmqnet_service_open(&counter, &log, NULL, &diag);
-        if (rc == 0)
-            rc = zmqnet_service_run(counter, &diag);
-        zmqnet_service_close(&counter);
-    } while (rc == ZMQNET_EREOPEN);
-    if (rc != 0)
+    zmqnet_service *counter;
+    if (zmqnet_service_open(&counter, &log, NULL, &diag) != 0 ||
+        zmqnet_service_run(counter, &diag) != 0)
         fprintf(stderr, "%s\n", diag.text);
-    return rc != 0;
+    zmqnet_service_close(&counter);
+    return diag.code != 0;
 }

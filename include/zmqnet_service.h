@@ -139,6 +139,17 @@ struct zmqnet_core_options {
 
 /* ---- opening a service ---------------------------------------------------------------------- */
 
+/* The steps with which zmqnet_service_run() reopens a replica, and what `on_reopen` does in each.
+ * CLOSING  `node` and `raft` are about to be freed. Stop the threads that use them, and close any
+ *          further logs. After an error, the replica stays open, and no other step follows
+ * CLOSED   `node` and `raft` are NULL. Close the HTTP server, and discard the state of a
+ *          hand-written state machine, even if that state is on disk
+ * OPENED   `node` and `raft` are new, and have not been started. Repeat what the program has done
+ *          between zmqnet_service_open() and zmqnet_service_run() */
+enum zmqnet_reopen_step { ZMQNET_REOPEN_CLOSING, ZMQNET_REOPEN_CLOSED, ZMQNET_REOPEN_OPENED };
+
+struct zmqnet_service;
+
 /* Where a replica runs. A string that is NULL is taken from the environment variable in its
  * comment, if that variable is set and not empty. */
 struct zmqnet_service_options {
@@ -166,6 +177,16 @@ struct zmqnet_service_options {
     const char *advertise;        /* ZMQNET_ADVERTISE */
     bool set_aside;               /* ZMQNET_SET_ASIDE=1 also sets it */
     const char *http_write_token; /* ZMQNET_HTTP_WRITE_TOKEN */
+    /* For a product whose own page must stay up (docs/guides/ship.md). zmqnet_service_run() does
+     * not return because the release cannot run, so that the health report shows that problem, and
+     * a recovery can cure it. The program also promises that its other threads use `node` and
+     * `raft` only while `on_reopen` allows it, or never if `on_reopen` is NULL. */
+    bool keep_running;
+    /* Lets zmqnet_service_run() reopen the replica of any program. It runs in the thread of that
+     * call, and may block. `arg` is the log's. Returns 0, or an error, which it may explain in
+     * diag->text, and which zmqnet_service_run() then returns. May be NULL. */
+    int (*on_reopen)(struct zmqnet_service *service, enum zmqnet_reopen_step step,
+                     struct zmqnet_diag *diag, void *arg);
 };
 
 /* An open service. Read only. */
@@ -206,16 +227,27 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_service_open(zmqnet_service **service,
  * SIGINT and SIGTERM end the wait, SIGHUP reloads the peers file and the key, and SIGPIPE is
  * ignored. A signal that was already ignored stays ignored. The previous handlers are restored
  * afterwards, so a second SIGTERM ends the process without a clean stop. Until the service is
- * ready, the call logs the summary of the health report as a warning.
+ * ready, the call logs the summary and the remedies of the health report as warnings. That includes
+ * a replica that waits for zmqnet_cluster_create(), a join or a recovery.
+ *
+ * A join or a recovery replaces the machine's data, so the replica must be closed and opened again.
+ * The call does that itself if the option `on_reopen` is set, or if all of the following hold:
+ * - The log has `execute`, so that the library holds the whole state.
+ * - The node has neither a `handler` nor the option `queued`.
+ * - Before this call, the program has neither started the node nor made a call through it, and has
+ *   opened no HTTP server, observer, channel or further log on it.
+ * - The option `keep_running` is set, or /proc shows that the program has no other thread.
+ * Without `on_reopen`, `node` and `raft` keep their addresses, so saved pointers stay valid. If the
+ * replica cannot be opened again, the call returns that error, and `node` and `raft` are NULL.
  * diag       on failure, receives the problem and its remedy. May be NULL.
- * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_start() or
- * zmqnet_cluster_check(), or:
- * ZMQNET_EREOPEN  the machine has joined a cluster or recovered. Close the service, and open and
- *                 run it again
+ * Returns 0 after SIGINT or SIGTERM. Otherwise returns an error of zmqnet_service_open(),
+ * zmqnet_start(), zmqnet_cluster_check() or `on_reopen`, or:
+ * ZMQNET_EREOPEN  the machine has joined a cluster or recovered, and the call may not reopen the
+ *                 replica. Close the service, and open and run it again
  * ZMQNET_ECLOSED  a fatal event has stopped the log
  * ZMQNET_ECONFIG  the release cannot run on the data, or its migration has failed, and this replica
- *                 is the only voter. The replica still runs. To keep reporting that problem in
- *                 the health report, and to allow a recovery, call this function once more
+ *                 is the only voter. The replica still runs. Neither a further call nor a call
+ *                 with the option `keep_running` returns for this reason
  * ZMQNET_ECLASH   another replica runs under the same name
  * ZMQNET_ESTATE   another thread of the process is in this function
  * ZMQNET_ESYSTEM  the process has no free descriptors

@@ -5,6 +5,7 @@ sources = {
   'directory.c': ['cold'],
   'driver.c': [],
   'election.c': ['cold'],
+  'explain.c': ['cold'],
   'host.c': ['cold'],
   'open.c': ['cold'],
   'operator.c': ['cold'],

@@ -8,6 +8,7 @@
  *
  *   open.c       opens, runs and closes a service in C
  *   election.c   elects the worker of a package that runs the replica
+ *   explain.c    logs why a replica in C, or that of `zmqnet serve`, is not ready
  *   host.c       decides when a replica is opened, and what each failure leads to
  *   pool.c       the threads that run the tasks of a service in C
  *   driver.c     connects the service core (core/) to a log

@@ -10,6 +10,7 @@
  *              "hold" (waits for the lock of the file `gate`), "grow" or "forget" (the timers)
  *   NO_BACKUP  opts out of the backup before a publication
  *   STAYS      keeps running if the release cannot run on the data
+ *   KEEPS_RUNNING  does the same through the option `keep_running`
  *   BYTES_MAX  the size limit of the store
  *
  * A call begins with the version of its caller, as in "1 deposit 20":
@@ -212,7 +213,8 @@ int main(void)
         .query = query,
         .records_bytes_max = (uint64_t)setting("BYTES_MAX"),
     };
-    const struct zmqnet_service_options options = {.core = setting("NO_CORE") ? NULL : &core};
+    const struct zmqnet_service_options options = {.core = setting("NO_CORE") ? NULL : &core,
+                                                   .keep_running = setting("KEEPS_RUNNING") != 0};
     int rc;
     do {
         zmqnet_service *service = NULL;

@@ -288,10 +288,11 @@ def test_the_timeout_of_a_recovery_ends_a_rehearsal_that_hangs():
         assert cluster.balance() == before and not cluster.set_aside("alpha")
 
 
-def test_the_previous_release_can_stay_to_undo_the_upgrade():
+@pytest.mark.parametrize("way", ["STAYS", "KEEPS_RUNNING"])
+def test_the_previous_release_can_stay_to_undo_the_upgrade(way):
     with Purses() as cluster:
         backup = cluster.upgrade()
-        cluster.deploy(1, STAYS="1")
+        cluster.deploy(1, **{way: "1"})
         wait_until(
             lambda: "no_release" in cluster.at("alpha", "status", "--json").out, 60, "a report"
         )

@@ -7,7 +7,7 @@
  * line has been written. So a slow reader delays these answers, but never the node's loop.
  *
  * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again. A machine of a
- * managed cluster has no such file. It closes and opens its node again after a join or a recovery.
+ * managed cluster has no such file. service/host.h decides when the node is opened again.
  *
  * It prints the ready line, then a line per message. On SIGTERM, SIGINT or the end of --uptime it
  * drains open requests for a second, flushes its output, and exits with 0. A second signal exits at
@@ -36,10 +36,13 @@
 #include "cluster/directory.h"
 #include "disk/files/creation.h"
 #include "log/backup/schedule.h"
+#include "log/host/log.h"
 #include "mesh/peers/managed.h"
 #include "mesh/wire/status_fields.h"
 #include "os/address.h"
 #include "os/clock.h"
+#include "service/explain.h"
+#include "service/host.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
 #include "tools/cli/limits.h"
@@ -51,8 +54,11 @@
 #include "zmqnet_http.h"
 
 #define GRACE_MS 1000
-#define MEMBERSHIP_POLL_MS 5
+#define READINESS_POLL_MS 5
+#define SET_UP_POLL_MS 100 /* because that wait may last for days */
 #define FIRST_READ_MS 1000 /* how long the ready line waits for the other replicas of the log */
+/* A replica without data needs two seconds to conclude that it is not set up. */
+#define FIRST_READ_WITHOUT_DATA_MS 3000
 
 struct server {
     const struct zn_options *o;
@@ -63,24 +69,28 @@ struct server {
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
     bool started_in_conflict, awaited_set_up; /* belong to the log's callbacks */
+    bool may_await_set_up;                    /* under a peers file; constant while the node runs */
+    /* Since when the ready line has waited only for a majority, or 0. Main thread. */
+    uint64_t patient_since_us;
 
-    /* Shared by all threads. */
-    atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
+    /* Shared by all threads. out.wake_fd wakes the main thread after a change. */
+    atomic_bool is_polled; /* the main thread decides when the ready line is due */
     pthread_mutex_t lock;
-    bool reopens;              /* the shutdown ends only the node */
     bool ready;                /* `out` got the ready line */
-    struct zn_problem problem; /* the reason for the shutdown; exit 0: none */
+    int error;                 /* the first failure of the open node, for the host; or 0 */
+    struct zn_problem problem; /* describes `error` */
 };
 
-/* Only the first problem counts. Any thread. */
-static void request_stop(struct server *s, const struct zn_problem *problem)
+/* Any thread. */
+static void report_failure(struct server *s, int error, const struct zn_problem *problem)
 {
     pthread_mutex_lock(&s->lock);
-    if (!s->stopping)
+    if (s->error == 0) {
+        s->error = error;
         s->problem = *problem;
-    s->stopping = true;
-    eventfd_write(s->out.wake_fd, 1);
+    }
     pthread_mutex_unlock(&s->lock);
+    eventfd_write(s->out.wake_fd, 1);
 }
 
 /* ---- output ---- */
@@ -322,18 +332,23 @@ static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
         event->kind == ZMQNET_RAFT_EVENT_MISMATCH || event->kind == ZMQNET_RAFT_EVENT_CORRUPTION;
     zn_problem_set(&problem, is_of_files ? ZN_PROBLEM_CONFIG : ZN_PROBLEM_FAILED, "", "%s: %s",
                    zmqnet_node_name(s->node), event->text);
-    request_stop(s, &problem);
+    report_failure(s, ZMQNET_ECLOSED, &problem);
 }
 
 /* The replica is ready if the log works, or if no majority has answered in time. It is not ready if
- * its log has yielded, nor until a conflict with an unrelated log has ended. */
+ * its log has yielded, nor until a conflict with an unrelated log has ended, nor until it has been
+ * set up. */
 static void on_first_read(int status, void *arg)
 {
     struct server *s = arg;
-    if (status == ZMQNET_ECONFLICT)
+    if (status == ZMQNET_ECONFLICT) {
         s->started_in_conflict = true;
-    else if (status != ZMQNET_ECLOSED)
+    } else if (status != ZMQNET_ECLOSED && s->may_await_set_up) {
+        s->is_polled = true;
+        eventfd_write(s->out.wake_fd, 1);
+    } else if (status != ZMQNET_ECLOSED) {
         put_ready(s);
+    }
 }
 
 /* Only the other replicas know whether the data directory belongs to their log, so they are asked
@@ -363,7 +378,9 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
     if (rc != 0 || s->peers == NULL)
         return rc;
-    const struct zmqnet_raft_call call = {.timeout_ms = FIRST_READ_MS};
+    s->may_await_set_up = zn_log_awaits_creation(s->raft);
+    const struct zmqnet_raft_call call = {
+        .timeout_ms = s->may_await_set_up ? FIRST_READ_WITHOUT_DATA_MS : FIRST_READ_MS};
     return zmqnet_raft_read_async(s->raft, &call, on_first_read, s);
 }
 
@@ -376,7 +393,7 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
     zn_problem_set(&problem, ZN_PROBLEM_CONFIG,
                    "stop the other process, or give this replica its own name",
                    "another replica runs under the name %s", zmqnet_node_name(node));
-    request_stop(s, &problem);
+    report_failure(s, ZMQNET_ECLASH, &problem);
 }
 
 /* ---- opening ---- */
@@ -433,16 +450,11 @@ static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, vo
     return rc;
 }
 
-static void on_cluster_end(const struct zmqnet_diag *why, void *arg)
+static void on_cluster_end(const struct zmqnet_diag *why, void *s)
 {
-    struct server *s = arg;
-    struct zn_problem problem = {0};
-    if (why->code != ZMQNET_EREOPEN)
-        zn_problem_set(&problem, zn_problem_kind_of(why->code), "", "%s", why->text);
-    pthread_mutex_lock(&s->lock);
-    s->reopens = !s->stopping && why->code == ZMQNET_EREOPEN;
-    pthread_mutex_unlock(&s->lock);
-    request_stop(s, &problem);
+    struct zn_problem problem;
+    zn_problem_set(&problem, zn_problem_kind_of(why->code), "", "%s", why->text);
+    report_failure(s, why->code, &problem);
 }
 
 static bool listens_for_others(const struct zn_options *o)
@@ -453,7 +465,7 @@ static bool listens_for_others(const struct zn_options *o)
            zn_address_find(at.host, 1, true, found) > 0 && !zn_address_is_loopback(found);
 }
 
-static int open_machine(struct server *s, const struct zmqnet_options *options,
+static int open_machine(struct server *s, const struct zmqnet_options *options, bool uses_token,
                         struct zmqnet_diag *diag)
 {
     const struct zmqnet_cluster_options cluster = {
@@ -461,7 +473,7 @@ static int open_machine(struct server *s, const struct zmqnet_options *options,
         .create = s->o->create,
         .await_set_up = s->token->text[0] == '\0' &&
                         (listens_for_others(s->o) || zn_creation_is_requested(s->o->data)),
-        .join = s->token->text,
+        .join = uses_token ? s->token->text : NULL,
         .set_aside = s->o->set_aside,
         .advertise = s->o->advertise,
         .on_end = on_cluster_end,
@@ -470,41 +482,7 @@ static int open_machine(struct server *s, const struct zmqnet_options *options,
     return zmqnet_cluster_open(&s->node, &cluster, options, diag);
 }
 
-static bool has_its_role(const struct server *s, const struct zmqnet_raft_status *log)
-{
-    const char *name = zmqnet_node_name(s->node);
-    zmqnet_peers *peers = zmqnet_node_peers(s->node);
-    int self = zmqnet_peers_find(peers, name);
-    bool has_it = self >= 0 &&
-                  zmqnet_peers_get(peers, (size_t)self)->role == zn_status_member(log, name).role;
-    zmqnet_peers_free(&peers);
-    return has_it;
-}
-
-/* A machine is ready when it is a member, and its log works. As with a peers file, it is also ready
- * if no majority has answered in time. Returns whether to look again. */
-static bool await_membership(struct server *s, uint64_t *member_since_us)
-{
-    enum zmqnet_cluster_state state;
-    struct zmqnet_raft_status log;
-    int rc = zmqnet_cluster_check(s->node, &state, NULL);
-    /* A service manager would kill a machine that never finishes its start. A fenced machine must
-     * keep running, so that it can report its state, and can join again. */
-    if (rc == 0 && state == ZMQNET_CLUSTER_FENCED)
-        zn_notify("READY=1\nSTATUS=fenced: this machine needs a new token");
-    if (rc != 0 || state != ZMQNET_CLUSTER_MEMBER)
-        return state == ZMQNET_CLUSTER_JOINING;
-    if (*member_since_us == 0)
-        *member_since_us = zn_clock_us();
-    zmqnet_raft_status_get(s->raft, &log, sizeof log);
-    if ((!log.ready || !has_its_role(s, &log)) &&
-        zn_clock_us() < *member_since_us + FIRST_READ_MS * ZN_MS)
-        return true;
-    put_ready(s);
-    return false;
-}
-
-static int open_node(struct server *s)
+static int start_node(struct server *s, bool uses_token, struct zmqnet_diag *diag)
 {
     const struct zn_options *o = s->o;
     char path[ZN_KEY_PATH_MAX];
@@ -522,87 +500,15 @@ static int open_node(struct server *s)
         .on_reload = on_reload,
         .reload_arg = s,
     };
-    struct zmqnet_diag diag = {0};
-    int rc = s->peers != NULL ? zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, &diag)
-                              : open_machine(s, &options, &diag);
+    int rc = s->peers != NULL ? zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, diag)
+                              : open_machine(s, &options, uses_token, diag);
     if (rc == ZMQNET_ENOPEER && s->peers != NULL)
         zn_command_check_name(o, s->peers, o->name);
     if (rc == 0 && o->data != NULL)
-        rc = open_log(s, &diag);
+        rc = open_log(s, diag);
     if (rc == 0 && o->http != NULL)
-        rc = open_http(s, &diag);
-    if (rc == 0)
-        rc = zmqnet_start(s->node);
-    if (rc != 0)
-        return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s%s%s", o->name ? o->name : "",
-                                  o->name ? ": " : "", zn_diag_text(&diag, rc));
-    if (s->peers != NULL && (s->raft == NULL || zmqnet_peers_count(s->peers) == 1))
-        put_ready(s);
-    return 0;
-}
-
-/* ---- the main thread ---- */
-
-/* Returns true after a signal, or if the reader of the output has left. */
-static bool wait_for_stop(struct server *s, int signal_fd, uint64_t end_us)
-{
-    bool awaits_membership = s->peers == NULL;
-    uint64_t member_since_us = 0;
-    struct signalfd_siginfo info;
-    zmqnet_status *status;
-    while (!s->stopping && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
-        struct pollfd fds[] = {
-            {s->out.wake_fd, POLLIN, 0},
-            {signal_fd, POLLIN, 0},
-            {s->out.hangup_fd, 0, 0},
-        };
-        awaits_membership = awaits_membership && await_membership(s, &member_since_us);
-        uint64_t watch_us = zn_spool_watch(&s->out);
-        uint64_t next_us = watch_us < end_us ? watch_us : end_us;
-        int timeout_ms = awaits_membership ? MEMBERSHIP_POLL_MS : zn_clock_left_ms(next_us);
-        if (poll(fds, sizeof fds / sizeof fds[0], timeout_ms) < 0)
-            continue;
-        if (fds[2].revents != 0)
-            return true;
-        while (read(signal_fd, &info, sizeof info) == sizeof info)
-            if (info.ssi_signo != SIGHUP)
-                return true;
-            else if (zmqnet_reload(s->node, NULL, false, 0, &status, NULL, NULL) == 0)
-                zmqnet_status_free(&status); /* the log says what has changed, or why nothing has */
-    }
-    return false;
-}
-
-static uint64_t stop_us; /* when shutdown began */
-
-static void on_second_signal(int signal)
-{
-    if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
-        _exit(zn_output_signal_exit(signal)); /* the user waits no longer */
-}
-
-static void stop(struct server *s)
-{
-    const struct sigaction again = {.sa_handler = on_second_signal, .sa_flags = SA_RESTART};
-    sigset_t stop_signals = zn_output_stop_signals();
-    struct zn_text object = {0};
-    s->stopping = true; /* problems during shutdown are not reported */
-    if (s->problem.exit != 0)
-        zn_output_problem(&s->problem);
-    if (s->problem.exit != 0 && s->o->json)
-        zn_problem_object(&s->problem, &object);
-    zn_spool_put(&s->out, &object);
-    stop_us = zn_clock_us();
-    sigaction(SIGINT, &again, NULL);
-    sigaction(SIGTERM, &again, NULL);
-    pthread_sigmask(SIG_UNBLOCK, &stop_signals, NULL);
-    zn_notify("STOPPING=1");
-    if (s->http != NULL)
-        zmqnet_http_ready(s->http, false);
-    zn_spool_set_impatient(&s->out, true);
-    if (s->raft != NULL)
-        zmqnet_raft_transfer_leadership(s->raft);
-    zmqnet_stop(s->node, GRACE_MS);
+        rc = open_http(s, diag);
+    return rc != 0 ? rc : zmqnet_start(s->node);
 }
 
 static void close_node(struct server *s)
@@ -615,35 +521,174 @@ static void close_node(struct server *s)
     zn_spool_set_impatient(&s->out, false);
     zmqnet_close(&s->node);
     zmqnet_http_close(&s->http);
+    s->ready = false; /* no callback runs any more */
+    s->error = 0;
 }
 
-/* Returns whether the node was closed, to be opened again. */
-static bool close_for_reopening(struct server *s)
+static void open_node(struct server *s, bool uses_token)
 {
-    eventfd_t count;
-    pthread_mutex_lock(&s->lock);
-    bool reopens = s->reopens;
-    pthread_mutex_unlock(&s->lock);
-    if (!reopens)
-        return false;
+    const char *name = s->o->name;
+    struct zmqnet_diag diag = {0};
+    s->is_polled = s->peers == NULL;
+    s->patient_since_us = 0;
+    const int rc = start_node(s, uses_token, &diag);
+    const bool is_sole = s->peers != NULL && zmqnet_peers_count(s->peers) == 1;
+    if (rc == 0 && (s->raft == NULL || (is_sole && !s->may_await_set_up)))
+        put_ready(s);
+    if (rc == 0)
+        return;
     close_node(s);
-    s->reopens = s->ready = false;
-    s->stopping = false;
-    eventfd_read(s->out.wake_fd, &count);
-    return true;
+    struct zn_problem problem;
+    zn_problem_set(&problem, zn_problem_kind_of(rc), "", "%s%s%s", name ? name : "",
+                   name ? ": " : "", zn_diag_text(&diag, rc));
+    report_failure(s, rc, &problem);
+}
+
+/* ---- the main thread ---- */
+
+static uint64_t earlier(uint64_t a_us, uint64_t b_us) { return a_us < b_us ? a_us : b_us; }
+
+static bool has_its_role(const struct server *s, const struct zmqnet_raft_status *log)
+{
+    const char *name = zmqnet_node_name(s->node);
+    zmqnet_peers *peers = zmqnet_node_peers(s->node);
+    int self = zmqnet_peers_find(peers, name);
+    bool has_it = self >= 0 &&
+                  zmqnet_peers_get(peers, (size_t)self)->role == zn_status_member(log, name).role;
+    zmqnet_peers_free(&peers);
+    return has_it;
+}
+
+/* A replica that has joined or has been set up is ready when its log works, or if no majority has
+ * answered in time. Returns when to look again. */
+static uint64_t poll_readiness(struct server *s)
+{
+    enum zmqnet_cluster_state state;
+    struct zmqnet_raft_status log;
+    const uint64_t now_us = zn_clock_us();
+    if (!s->is_polled || zmqnet_cluster_check(s->node, &state, NULL) != 0)
+        return UINT64_MAX;
+    zmqnet_raft_status_get(s->raft, &log, sizeof log);
+    if (state == ZMQNET_CLUSTER_FENCED) {
+        /* A service manager would kill a machine that never finishes its start. A fenced machine
+         * must keep running, so that it can report its state, and can join again. */
+        zn_notify("READY=1\nSTATUS=fenced: this machine needs a new token");
+        s->is_polled = false;
+        return UINT64_MAX;
+    }
+    const bool awaits_set_up = state == ZMQNET_CLUSTER_NOT_SET_UP || log.awaits_set_up;
+    if (state == ZMQNET_CLUSTER_JOINING || awaits_set_up) {
+        s->patient_since_us = 0;
+        return now_us + (awaits_set_up ? SET_UP_POLL_MS : READINESS_POLL_MS) * ZN_MS;
+    }
+    if (s->patient_since_us == 0)
+        s->patient_since_us = now_us;
+    if ((!log.ready || !has_its_role(s, &log)) &&
+        now_us < s->patient_since_us + FIRST_READ_MS * ZN_MS)
+        return now_us + READINESS_POLL_MS * ZN_MS;
+    put_ready(s);
+    s->is_polled = false;
+    return UINT64_MAX;
+}
+
+/* Waits until a fact may have changed, or until `until_us`. Returns true after a signal to stop, or
+ * if the output has failed or its reader has left. */
+static bool await_news(struct server *s, int signal_fd, uint64_t until_us)
+{
+    struct signalfd_siginfo info;
+    zmqnet_status *status;
+    eventfd_t count;
+    struct pollfd fds[] = {
+        {s->out.wake_fd, POLLIN, 0},
+        {signal_fd, POLLIN, 0},
+        {s->out.hangup_fd, 0, 0},
+    };
+    until_us = earlier(until_us, earlier(poll_readiness(s), zn_spool_watch(&s->out)));
+    if (poll(fds, sizeof fds / sizeof fds[0], zn_clock_left_ms(until_us)) < 0)
+        return false;
+    if (fds[0].revents != 0)
+        eventfd_read(s->out.wake_fd, &count);
+    if (fds[2].revents != 0 || atomic_load(&s->out.error) != 0)
+        return true;
+    while (read(signal_fd, &info, sizeof info) == sizeof info)
+        if (info.ssi_signo != SIGHUP)
+            return true;
+        else if (zmqnet_reload(s->node, NULL, false, 0, &status, NULL, NULL) == 0)
+            zmqnet_status_free(&status); /* the log says what has changed, or why nothing has */
+    return false;
+}
+
+static struct zn_host_facts gather_facts(struct server *s)
+{
+    struct zn_host_facts facts = {.is_open = s->node != NULL};
+    if (facts.is_open)
+        (void)!zmqnet_cluster_check(s->node, &facts.state, NULL);
+    pthread_mutex_lock(&s->lock);
+    facts.error = s->error;
+    facts.is_ready = s->ready;
+    pthread_mutex_unlock(&s->lock);
+    return facts;
+}
+
+static uint64_t stop_us; /* when shutdown began */
+
+static void on_second_signal(int signal)
+{
+    if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
+        _exit(zn_output_signal_exit(signal)); /* the user waits no longer */
+}
+
+/* Returns the exit code. Failures during the stop are not reported, and the next start finishes a
+ * reopening. */
+static int stop(struct server *s)
+{
+    const int error = gather_facts(s).error;
+    const struct zn_problem *problem = error != 0 && error != ZMQNET_EREOPEN ? &s->problem : NULL;
+    const struct sigaction again = {.sa_handler = on_second_signal, .sa_flags = SA_RESTART};
+    sigset_t stop_signals = zn_output_stop_signals();
+    struct zn_text object = {0};
+    if (problem != NULL)
+        zn_output_problem(problem);
+    if (problem != NULL && s->o->json)
+        zn_problem_object(problem, &object);
+    zn_spool_put(&s->out, &object);
+    stop_us = zn_clock_us();
+    sigaction(SIGINT, &again, NULL);
+    sigaction(SIGTERM, &again, NULL);
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, NULL);
+    zn_notify("STOPPING=1");
+    if (s->http != NULL)
+        zmqnet_http_ready(s->http, false);
+    zn_spool_set_impatient(&s->out, true);
+    if (s->raft != NULL)
+        zmqnet_raft_transfer_leadership(s->raft);
+    zmqnet_stop(s->node, GRACE_MS);
+    return problem != NULL ? problem->exit : 0;
 }
 
 /* Returns the exit code. */
 static int run(struct server *s, int signal_fd)
 {
-    uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
-    do {
-        int rc = open_node(s);
-        if (rc != 0)
-            return rc;
-    } while (!wait_for_stop(s, signal_fd, end_us) && close_for_reopening(s));
-    stop(s);
-    return s->problem.exit;
+    const uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
+    const struct zn_host_options options = {.is_dedicated = true,
+                                            .has_token = s->token->text[0] != '\0'};
+    struct zn_host host;
+    zn_host_init(&host, options, zn_clock_us());
+    for (;;) {
+        const struct zn_host_facts facts = gather_facts(s);
+        switch (zn_host_step(&host, &facts, zn_clock_us())) {
+        case ZN_HOST_WAIT:
+            if (zn_clock_us() >= end_us || await_news(s, signal_fd, earlier(host.next_us, end_us)))
+                return stop(s);
+            break;
+        case ZN_HOST_EXPLAIN: zn_service_explain_wait(s->node); break;
+        case ZN_HOST_REOPEN: close_node(s); [[fallthrough]];
+        case ZN_HOST_OPEN: open_node(s, host.uses_token); break;
+        case ZN_HOST_FAIL: return facts.is_open ? stop(s) : zn_command_report(s->o, &s->problem);
+        case ZN_HOST_RESIGN:
+        case ZN_HOST_RETRY: assert(!"a dedicated process neither resigns nor retries"); break;
+        }
+    }
 }
 
 /* ./peers.json may be there for another purpose, so a creation uses it only if it has the name.
