@@ -879,7 +879,8 @@ export type Service<D> =
  *
  * Among the workers that share a `dataDir`, one runs the replica, and another takes over when that
  * worker exits. The worker with the most recently loaded code is preferred. A `node:cluster`
- * primary leaves the replica to its workers, and a worker thread leaves it to any main thread.
+ * primary leaves the replica to its workers, and a worker thread leaves it to any main thread. A
+ * process is only a client if its main script has another name than that of the running replica.
  *
  * A worker keeps its process running until `close()`, and may be killed at any time. If the replica
  * fails later, the failure is logged, and the workers restart the replica.
