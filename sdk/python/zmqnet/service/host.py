@@ -376,10 +376,12 @@ class Host:
 
     def _act(self) -> None:
         action = self._last.action
-        if action in ("REOPEN", "RESIGN"):
-            self._stop_replica()
-        if action in ("OPEN", "REOPEN") and not self.is_closed:
+        if action == "OPEN":
             self._start_replica()
+        elif action == "REOPEN":
+            self._reopen()
+        elif action == "RESIGN":
+            self._stop_replica()
         elif action == "EXPLAIN":
             self._explain_wait()
         elif self.running and self.is_ready and self._startup.has_ended():
@@ -467,6 +469,12 @@ class Host:
                 self._check_listed()
             raise
         self.failure = None
+
+    def _reopen(self) -> None:
+        """A join or a recovery has replaced the data. This process remains elected meanwhile."""
+        self._stop_replica()
+        if not self.is_closed:
+            self._start_replica()
 
     def _stop_replica(self) -> None:
         running, self.running = self.running, None
