@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* The name of the main script, by which the workers of a program know each other. */
-import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { isMainThread } from "node:worker_threads";
@@ -20,10 +19,7 @@ function scriptOfProcess() {
 
 function findName() {
     const { argv, env, execArgv, pid } = process;
-    if (execArgv.some((word) => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(word))) {
-        const digest = createHash("sha256").update(execArgv.join("\0")).digest("hex");
-        return `node -e (${digest.slice(0, 8)})`;
-    }
+    if (execArgv.some((word) => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(word))) return "node -e";
     let script = (isMainThread ? undefined : scriptOfProcess()) ?? argv[1] ?? "-";
     // pm2 starts every program through a script of its own.
     if (basename(script).startsWith("ProcessContainer")) script = env.pm_exec_path ?? script;

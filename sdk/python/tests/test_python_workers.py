@@ -591,7 +591,7 @@ def test_a_program_is_known_by_its_main_script_or_module(project):
         assert name_of("-m", "one", "-x") == "one"
         assert name_of("-m", "early.server", "-x") == "early.server"
         assert name_of("one") == name_of("two")
-        assert name_of("-c", show, "-x") == name_of("-c", show) != name_of("-c", show + "pass")
+        assert name_of("-c", show, "-x") == "python -c"
         assert name_of("-i", stdin=show + "exit()\n") != name_of("-i", stdin=show + "exit()\n")
 
 

@@ -4,7 +4,6 @@
 import asyncio
 import contextlib
 import functools
-import hashlib
 import os
 import pathlib
 import re
@@ -29,8 +28,7 @@ def program_name() -> bytes:
     if script == "-m":  # the interpreter is still importing the module's package
         name = sys.orig_argv[-len(sys.argv)].removeprefix("-m")
     elif script == "-c":
-        command = os.fsencode(sys.orig_argv[-len(sys.argv)])
-        name = f"python -c ({hashlib.sha256(command).hexdigest()[:8]})"
+        name = "python -c"
     elif not name:
         path = pathlib.Path(script)
         name = path.parent.name if path.name == "__main__.py" else path.name.removesuffix(".py")
