@@ -102,7 +102,8 @@ numbers = itertools.count()
 
 class Program:
     def __init__(self, mesh, source, options="", **environment):
-        path = mesh.dir / f"program{next(numbers)}.py"
+        path = mesh.dir / f"release{next(numbers)}/program.py"
+        path.parent.mkdir()
         path.write_text(HEAD + source + TAIL)
         self.proc = mesh.spawn(
             sys.executable, path, options, extra_env=python.ENVIRONMENT | environment
