@@ -25,6 +25,7 @@ void zn_recovery_say(struct zn_recovery *r, const char *format, ...)
     if (used > 0 && used + 1 < sizeof r->report.text)
         text[used++] = ' ';
     va_start(args, format);
+    /* NOLINTNEXTLINE(clang-analyzer-security.VAList): the analyzer misses the va_start of C23 */
     (void)vsnprintf(text + used, sizeof r->report.text - used, format, args);
     va_end(args);
     zn_make_printable(text + used); /* the answer is JSON, and a file may have any name */
