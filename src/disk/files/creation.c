@@ -19,7 +19,7 @@
 /* Makes `path`, which is the entry `name` of the directory `parent`. Returns 0 or an errno. */
 static int make_directory(int parent, const char *name, const char *path)
 {
-    struct stat above;
+    struct stat above = {};
     if (zn_volume_mkdir(path) != 0)
         return errno == EEXIST ? 0 : errno;
     int fd = zn_fs_open(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
@@ -48,8 +48,10 @@ static int make_directories(char path[PATH_MAX])
         if (zn_fs_access(path) != 0)
             error = make_directory(parent, name, path);
         zn_fs_close(&parent);
-        if (error == 0 && (parent = zn_fs_open(AT_FDCWD, path, O_PATH | O_DIRECTORY)) < 0)
-            error = errno;
+        if (error == 0) {
+            parent = zn_fs_open(AT_FDCWD, path, O_PATH | O_DIRECTORY);
+            error = parent < 0 ? errno : 0;
+        }
         *end = separator;
         name = end;
     }

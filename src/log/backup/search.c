@@ -46,13 +46,18 @@ static void examine_file(const char *name, void *arg)
     zn_snapshot_close(&reader);
 }
 
-static void *run(void *arg)
+static void examine_directory(struct search *search)
 {
-    struct search *search = arg;
     search->fd = zn_fs_open(AT_FDCWD, search->dir, O_RDONLY | O_DIRECTORY);
     if (search->fd >= 0)
         (void)zn_fs_list(search->fd, examine_file, search);
     zn_fs_close(&search->fd);
+}
+
+static void *run(void *arg)
+{
+    struct search *search = arg;
+    examine_directory(search);
     zn_mutex_lock(&search->lock);
     search->has_ended = true;
     const bool is_orphaned = search->is_orphaned;
@@ -87,7 +92,7 @@ bool zn_backup_search(const char *dir, const char *log)
     zn_cond_init(&search->changed);
     pthread_t thread;
     if (!zn_thread_start(&thread, ZN_STACK_SMALL, run, search)) {
-        (void)run(search);
+        examine_directory(search);
     } else if (await(search)) {
         zn_thread_join(thread);
     } else {

@@ -92,7 +92,9 @@ def test_a_new_log_leaves_the_backups_of_the_old_log(how):
         assert log.end("alpha") == 0
         good = files_of(log, "alpha")
         shutil.rmtree(log.dir / "alpha")
-        log.begin("alpha", args=args + (("--restore", good[0]) if how == "restored" else ()))
+        log.begin(
+            "alpha", args=args + (("--restore", good[0]) if how == "restored" else ("--create",))
+        )
         while append_and_back_up(log, "alpha") < index_of(good[-1]) + 3:
             pass
         assert log.end("alpha") == 0
