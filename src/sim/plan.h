@@ -48,6 +48,8 @@
     /* 1: replicas switch between the two files. 2: at first only bravo has the second file. */    \
     /* 3, with shards: the second file lacks a member that has prepared the bootstrap. */          \
     X(rival_file, 0, 0, 3)                                                                         \
+    /* No replica has the option `create`. The operator creates at a replica that waits. */        \
+    X(creates_by_request, 0, 0, 1)                                                                 \
     X(keys, 0, 0, 1)                                                                               \
     /* The operator's commands use a replica's local socket, and no key. Seeds never set it. */    \
     X(local_socket, 0, 0, 1)                                                                       \
@@ -272,6 +274,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* All machines get old images back, of which the target's is the latest. With */              \
     /* amount=1, the target stops cleanly before its image is taken. */                            \
     X(REVERT_ALL, "revert-all", OPERATOR, 1)                                                       \
+    /* All machines boot without their disks, and later with them. */                              \
+    X(UNMOUNT_ALL, "unmount-all", OPERATOR, 0)                                                     \
     /* `amount` times, a file becomes unreadable, or is truncated or deleted. */                   \
     X(LOSE_FILE, "lose-file", OPERATOR, 4)                                                         \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12) /* `amount` is the number of flips */                    \

@@ -27,6 +27,7 @@
 #include "sim/rollouts.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
+#include "zmqnet_cluster.h"
 
 #define MANAGER_US (20 * ZN_MS)
 #define RESTART_US ZN_SECOND /* after a process has given up */
@@ -154,6 +155,8 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
                                !sim_is_excused(SIM_CLAUSE_NO_DIVERGENCE, host, sim_now_us());
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
+    if (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED && sim_world.withholds_creation)
+        SIM_FAIL(INTEGRITY, host, "starts a log that nobody has asked for: %s", event->text);
     /* A shard's events come in no order with its callbacks. */
     log->now.knows_alarm |= event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_is_sharded();
     if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
@@ -237,6 +240,22 @@ static void poll_rollout(struct sim_host_log *log)
     sim_service_terminate(log->host);
 }
 
+/* The operator follows the health report, at whichever replica comes first. The call may fail in
+ * any way, and is then repeated. */
+static void create_if_awaited(const struct sim_host_log *log,
+                              const struct zmqnet_raft_status *status)
+{
+    if (status->awaits_set_up && status->ready)
+        SIM_FAIL(READINESS, log->host, "log %u: is ready, but is not set up", log->number);
+    if (!status->awaits_set_up || sim_world.withholds_creation || !sim_one_in(3))
+        return;
+    struct zmqnet_diag diag;
+    const struct sim_path data = sim_path_of_data(log->number);
+    const char *dir = sim_world.plan->service_open ? SIM_MACHINE_DIR : data.text;
+    int rc = zmqnet_cluster_create(dir, STATUS_US / ZN_MS, &diag);
+    sim_note(SIM_STORY, log->host->name, "is told to create: %s", rc == 0 ? "done" : diag.text);
+}
+
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
@@ -276,6 +295,7 @@ static void poll_status(struct sim_host_log *log)
         poll_rollout(log);
     if (leads && !sim_is_excused(SIM_CLAUSE_ENTRIES, log->host, sim_now_us()))
         sim_workload_check_amplification(log, &status);
+    create_if_awaited(log, &status);
 }
 
 /* A sharded log is ready or not as a whole. */
@@ -288,6 +308,7 @@ static void poll_sharded_status(struct sim_host_log *sharded)
     sharded->now.reported_records_n = status.records;
     sharded->now.awaiting_space_n = status.shards.awaiting_space_n;
     check_space(sharded, &status);
+    create_if_awaited(sharded, &status);
 }
 
 /* ---- main() ---- */
@@ -402,7 +423,10 @@ static int open_service(struct sim_host *host, const struct zmqnet_raft_options 
     const struct zmqnet_options node = node_options(host);
     sim_set_variable("ZMQNET_PEERS", SIM_PEERS_PATH); /* the service finds its key by itself */
     sim_set_variable("ZMQNET_NAME", host->name);
-    return sim_product_open(host, &node, *log, diag);
+    sim_set_variable("ZMQNET_CREATE", log->create ? "1" : nullptr);
+    struct zmqnet_raft_options options = *log;
+    options.create = false;
+    return sim_product_open(host, &node, options, diag);
 }
 
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
@@ -416,7 +440,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     options.name = sim_log_name(log->number);
     options.data_dir = data.text;
     options.replace = log->host->replace && !restored->restores;
-    options.create = true;
+    options.create = !sim_world.plan->creates_by_request && !sim_world.withholds_creation;
     options.restore = log->host->restore || restored->restores ? backup.text : NULL;
     options.restore_as_copy = log->host->restore_as_copy;
     log->now.restores_copy = options.restore && options.restore_as_copy;

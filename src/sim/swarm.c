@@ -1116,6 +1116,8 @@ void sim_swarm_draw_opening(struct sim_plan *plan)
     bool has_one_directory = plan->logs == 1 || plan->sharing >= plan->logs;
     if (has_one_directory && plan->shard_replicas == 0 && one_in(&r, 2))
         plan->service_open = 1;
+    if (plan->checks_costs == 0 && one_in(&r, 3))
+        plan->creates_by_request = 1;
 }
 
 void sim_swarm_draw_runner(struct sim_plan *plan)

@@ -280,6 +280,8 @@ struct sim_world {
     /* A recipe needs an entry that no snapshot covers. New processes then have no scheduled
      * backups, because each backup takes a snapshot. */
     bool omits_backups;
+    /* The operator wants no new log, and so neither sets the option `create` nor calls for one. */
+    bool withholds_creation;
     /* The step that the operator is following, with its target resolved to a host. */
     struct sim_step recipe;
 };

@@ -368,3 +368,39 @@ void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly)
     sim_excuse_end(SIM_REASON_LATER_IMAGE, latest);
     sim_nemesis_resume();
 }
+
+/* Nobody has set `replace`, and an option `restore` may be left over. service.c fails the run if a
+ * log starts. */
+void sim_recipe_unmount_all(void)
+{
+    struct sim_image images[SIM_REPLICAS_MAX];
+    bool was_enabled[SIM_REPLICAS_MAX];
+    sim_wait_for_calm();
+    SIM_EACH_REPLICA (host) {
+        was_enabled[host->number] = host->enabled;
+        sim_service_kill(host);
+    }
+    sim_world.withholds_creation = true;
+    SIM_EACH_REPLICA (host) {
+        if (!was_enabled[host->number] || !host->listing.listed)
+            continue;
+        images[host->number] = sim_disks_take_image(host);
+        sim_deploy_empty_disk(host);
+        host->replace = false;
+        sim_service_start(host);
+    }
+    sim_sleep(2 * SIM_MISTAKE_US);
+    sim_command_check_health();
+
+    SIM_EACH_REPLICA (host)
+        sim_service_kill(host);
+    sim_world.withholds_creation = false;
+    SIM_EACH_REPLICA (host) {
+        if (was_enabled[host->number] && host->listing.listed)
+            sim_disks_put_back(host, &images[host->number]);
+        if (was_enabled[host->number])
+            sim_service_start(host);
+    }
+    sim_command_wait();
+    sim_nemesis_resume();
+}

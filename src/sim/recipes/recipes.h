@@ -89,6 +89,7 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit);
 void sim_recipe_omit_log(struct sim_host *host, uint32_t damage);
 void sim_recipe_put_back_image(struct sim_host *host);
 void sim_recipe_revert_all(struct sim_host *latest, bool stops_cleanly);
+void sim_recipe_unmount_all(void);
 
 /* ---- first_start.c ---- */
 
