@@ -63,6 +63,8 @@
     /* The program. */                                                                             \
     /* zmqnet_service_open() opens the node and the first log, unless that is sharded. */          \
     X(service_open, 0, 0, 1)                                                                       \
+    /* After a join or a recovery, the process reopens its replica instead of exiting. */          \
+    X(reopens, 0, 0, 1)                                                                            \
     /* Without shards, at most SIM_PLAIN_LOGS_MAX. A managed cluster has 0, 1 or 2. */             \
     X(logs, 1, 0, SIM_SHARDS_MAX)                                                                  \
     X(sharing, 0, 0, SIM_LOGS_MAX) /* how many of the first logs share one data directory */       \

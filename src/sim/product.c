@@ -29,16 +29,13 @@ static void move_to_environment(struct zmqnet_raft_options *log)
     log->backups = (struct zmqnet_backup_schedule){};
 }
 
-int sim_product_open(struct sim_host *host, const struct zmqnet_options *node,
+int sim_product_open(struct sim_host *host, struct zmqnet_service_options options,
                      struct zmqnet_raft_options log, struct zmqnet_diag *diag)
 {
     struct zmqnet_core_options core = {};
     if (has_core(&log))
         core = sim_work_begin(&host->logs[0]);
-    const struct zmqnet_service_options options = {
-        .node = node,
-        .core = has_core(&log) ? &core : nullptr,
-    };
+    options.core = has_core(&log) ? &core : nullptr;
     move_to_environment(&log);
     const int rc = zmqnet_service_open(&host->now.service, &log, &options, diag);
     if (rc != 0) {
@@ -76,15 +73,25 @@ void sim_product_drain(struct sim_host *host)
     }
 }
 
-void sim_product_close(struct sim_host *host)
+void sim_product_close_logs(struct sim_host *host)
 {
-    const unsigned first = first_own_log(host);
-    if (!host->now.service && sim_one_in(8))
-        zmqnet_close(&host->now.node); /* either order works */
     if (sim_is_sharded())
         zmqnet_raft_close(&host->logs[sim_world.plan->logs].raft);
-    for (unsigned log = first; !sim_is_sharded() && log < host->now.logs_n; log++)
+    for (unsigned log = first_own_log(host); !sim_is_sharded() && log < host->now.logs_n; log++)
         zmqnet_raft_close(&host->logs[log].raft);
+}
+
+void sim_product_free_logs(struct sim_host *host)
+{
+    for (unsigned log = first_own_log(host); log < host->now.logs_n; log++)
+        zn_task_pool_close(&host->logs[log].now.pool);
+}
+
+void sim_product_close(struct sim_host *host)
+{
+    if (!host->now.service && sim_one_in(8))
+        zmqnet_close(&host->now.node); /* either order works */
+    sim_product_close_logs(host);
     if (host->now.service) {
         zmqnet_service_close(&host->now.service);
         host->now.node = nullptr;
@@ -93,6 +100,5 @@ void sim_product_close(struct sim_host *host)
         sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
     }
     zmqnet_close(&host->now.node);
-    for (unsigned log = first; log < host->now.logs_n; log++)
-        zn_task_pool_close(&host->logs[log].now.pool);
+    sim_product_free_logs(host);
 }

@@ -426,7 +426,7 @@ static int open_service(struct sim_host *host, const struct zmqnet_raft_options 
     sim_set_variable("ZMQNET_CREATE", log->create ? "1" : nullptr);
     struct zmqnet_raft_options options = *log;
     options.create = false;
-    return sim_product_open(host, &node, options, diag);
+    return sim_product_open(host, (struct zmqnet_service_options){.node = &node}, options, diag);
 }
 
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
@@ -617,7 +617,7 @@ static uint32_t draw_stop_snapshot_ms(void)
     return sim_one_in(2) ? ZMQNET_NO_SNAPSHOT : 1 + sim_random_below(200);
 }
 
-static void start(struct sim_host *host)
+void sim_service_forget_logs(struct sim_host *host)
 {
     for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
         host->logs[log].raft = NULL;
@@ -626,6 +626,11 @@ static void start(struct sim_host *host)
         host->logs[log].configuration.index = 0;
     }
     sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
+}
+
+static void start(struct sim_host *host)
+{
+    sim_service_forget_logs(host);
     sim_excuse_end(SIM_REASON_FAILED_CALL, host);
     host->now = (struct sim_incarnation){
         .process = sim_process_start(
@@ -654,7 +659,7 @@ void sim_service_start(struct sim_host *host) { host->enabled = true; }
 
 void sim_service_terminate(struct sim_host *host)
 {
-    host->now.terminate = true;
+    host->now.terminate = host->now.is_exiting = true;
     sim_excuse(SIM_REASON_RESTART, nullptr, sim_now_us());
     if (sim_process_runs(host->now.process))
         sim_wake(host->now.process, host);

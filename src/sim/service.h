@@ -25,6 +25,8 @@ void sim_service_kill(struct sim_host *host);
 /* Ends the host's process after an error. Fails the run unless the system has failed the process,
  * or its files tell it to stop. */
 void sim_service_give_up(struct sim_host *host, int code, const char *text);
+/* Resets what is known of the host's open logs, before they are opened again. */
+void sim_service_forget_logs(struct sim_host *host);
 /* Fails the run if the calling process, which is about to exit, has memory or descriptors left. */
 void sim_service_check_leaks(void);
 

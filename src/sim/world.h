@@ -191,7 +191,11 @@ struct sim_incarnation {
     unsigned logs_n;                /* number of logs that the process opens */
     struct zmqnet_service *service; /* NULL unless zmqnet_service_open() has opened the node */
     zmqnet_node *node;
-    bool terminate, hang_up;   /* the process has received SIGTERM, or SIGHUP */
+    bool terminate, hang_up; /* the process has received SIGTERM, or SIGHUP */
+    /* The process is reopening its replica. That also sets `terminate`, until the replica is open
+     * again. `is_exiting` is set only by SIGTERM. */
+    bool is_reopening, is_exiting;
+    uintptr_t caller;          /* the thread that makes the calls of a managed machine, or 0 */
     uint32_t stop_snapshot_ms; /* the process's value for the option of the same name */
     bool has_stop_snapshot;    /* log 0 has taken a snapshot while the process was shutting down */
     uint32_t burst;     /* the number of appends that the workload is asked to start at once */

@@ -3,8 +3,8 @@
 #ifndef ZN_SIM_MANAGED_PROCESS_H
 #define ZN_SIM_MANAGED_PROCESS_H
 
-/* After ZMQNET_EREOPEN the process exits, and the service manager starts the next one. So each
- * reopening is also checked for leaks. */
+/* After a join or a recovery, the process reopens its replica if the plan has `reopens`. Otherwise
+ * it exits, and the service manager starts the next one. Both are checked for leaks. */
 void *sim_managed_host_main(void *host);
 
 #endif

@@ -28,6 +28,7 @@ static uint32_t any_magnitude(struct zn_rand *r, uint32_t most)
 static void draw_program(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->service_open = !one_in(r, 6);
+    plan->reopens = !one_in(r, 3);
     plan->transactions = !one_in(r, 8);
     plan->core = plan->transactions && !one_in(r, 8);
     if (plan->core)

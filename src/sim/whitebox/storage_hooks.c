@@ -25,6 +25,7 @@
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "zmqnet_cluster.h"
 
 #define WHOLE UINT64_MAX
 #define UNSURE_MAX 16
@@ -54,6 +55,19 @@ static struct written_log {
     uint64_t unsure[UNSURE_MAX]; /* a ring of those that were begun since */
     size_t unsure_n;
 } all_logs[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+
+static const struct sim_process *scrubbed_by[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+
+/* A process that reopens its machine starts from the disk, like a new process. */
+SIM_WRAP(zmqnet_cluster_open);
+int __wrap_zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options *cluster,
+                               const struct zmqnet_options *options, struct zmqnet_diag *diag)
+{
+    const unsigned host = sim_this_host()->number;
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        all_wals[host][log].process = all_logs[host][log].process = scrubbed_by[host][log] = NULL;
+    return __real_zmqnet_cluster_open(node, cluster, options, diag);
+}
 
 /* During a first join, the logs of a managed machine may run in another directory. */
 static struct sim_inode *find(struct sim_path path)
@@ -503,7 +517,6 @@ int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir
 SIM_WRAP(zn_scrub_wal_step);
 int __wrap_zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
 {
-    static const struct sim_process *scrubbed_by[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
     if (scrub->kind == ZN_DATAFILE_MANIFEST &&
         !sim_is_excused(SIM_CLAUSE_SCRUBS, nullptr, sim_now_us())) {
         const struct sim_host *host = sim_this_host();
