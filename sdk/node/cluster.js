@@ -33,6 +33,10 @@ export class Operations {
         return this.#run(operation, { ...required, ...options, path: path && absolute(path) });
     }
 
+    async create(options) {
+        return this.#call("create", {}, options);
+    }
+
     async invite(options) {
         return this.#call("invite", {}, options, ["role"]);
     }
@@ -90,10 +94,17 @@ export class Cluster extends Operations {
     }
 }
 
-/* The `cluster` of a replica or a service that uses a peers file. */
-export function noCluster(peers) {
+/* The `cluster` of a replica or a service that uses a peers file. It supports only "create", which
+ * it passes to run(). A process without a data directory has no `run`. */
+export function noCluster(peers, run) {
     const file = typeof peers === "string" ? `the peers file ${peers}` : "a peers file";
-    return new Operations((operation) => {
+    return new Operations((operation, values) => {
+        if (operation === "create" && run) return run(operation, values);
+        if (operation === "create")
+            throw errorOf(
+                STATUS.ECONFIG,
+                "this process has no data directory. Call cluster.create() at a replica with a log",
+            );
         throw errorOf(
             STATUS.ECONFIG,
             `cluster.${operation}() works only on a machine of a managed cluster, but this ` +

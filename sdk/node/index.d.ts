@@ -130,8 +130,9 @@ export function shardOf(shardKey: Body, shards: number): number;
 /* ---- managed clusters: docs/guides/cluster.md ---- */
 
 /** A "joining" machine is presenting its token, or is catching up. A "fenced" machine was removed,
- * or its cluster has recovered without it. It serves nothing until it joins with a new token. */
-export type ClusterState = "unmanaged" | "joining" | "member" | "fenced";
+ * or its cluster has recovered without it. It serves nothing until it joins with a new token. A
+ * machine that is "not_set_up" has no data, and waits for create(), join() or recover(). */
+export type ClusterState = "unmanaged" | "not_set_up" | "joining" | "member" | "fenced";
 
 export interface ClusterCallOptions {
     /** The timeout in whole milliseconds. The default is 30000, except that recover() has none. */
@@ -170,14 +171,28 @@ export interface Recovery {
  */
 declare class ClusterOperations {
     /**
+     * Start a new installation. Call it once, at one machine, when a person asks for it. If a
+     * program called it at every start, a boot without the disk would start again from nothing.
+     *
+     * A replica that other machines can reach and that has no data reports `not_set_up` until this
+     * call, a join or a recovery. The call never changes existing data, so it is safe to repeat.
+     *
+     * Unlike the other operations, it also works before the first start, and in the data directory
+     * of a replica with a peers file. The `cluster` of a service in a managed cluster resolves when
+     * the service runs. With a peers file, the call does not wait for the other replicas.
+     * @throws {MeshError} ECONFIG (the replica has the option `replace`, or stores no log), ESTATE
+     * (the replica has no data, but knows that its log exists)
+     */
+    create(options?: ClusterCallOptions): Promise<void>;
+    /**
      * Create a token with which one machine can join within an hour. Until the token is used, it is
      * as valuable as a machine's key.
      * @param options.role by default, the machine votes if it is among the first seven
      */
     invite(options?: ClusterCallOptions & { role?: Exclude<Role, "learner"> }): Promise<string>;
     /**
-     * Make this machine join another cluster. It must be alone in its own cluster, or fenced. If
-     * the join fails, the machine continues as before.
+     * Make this machine join another cluster. It must be not set up, alone in its own cluster, or
+     * fenced. If the join fails, the machine continues as before.
      *
      * The `cluster` of a service resolves when the machine serves again. A program with a `Replica`
      * gets the error event "EREOPEN" instead, and must create a new replica.
@@ -1140,7 +1155,7 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
         options?: Omit<ReplicaOptions, "key" | "dataDir"> & JoinOptions & { awaitSetUp?: boolean },
     );
     readonly name: string;
-    /** The operations of a managed cluster. With a peers file, they reject with ECONFIG. */
+    /** The operations of a managed cluster. With a peers file, only create() works. */
     readonly cluster: ClusterOperations;
     /**
      * Get the state of this machine in its cluster.

@@ -415,7 +415,9 @@ export class Replica extends MeshNode {
         if (options.state || logs.length === 1) options.log ??= logs[0].name;
         const handle = open(peers, { isReplica: true, name, dataDir: logs[0]?.dataDir }, options);
         super(handle, options, logs);
-        this.cluster = isManaged ? peers : noCluster(peers);
+        const local = !isManaged && logs.length > 0 && new Cluster(logs[0].dataDir);
+        const create = local && ((_, { timeout }) => local.create({ timeout }));
+        this.cluster = isManaged ? peers : noCluster(peers, create);
         this.#handle = handle;
         this.#timeout = options.timeout;
         this.#logName = options.log;

@@ -59,6 +59,11 @@ struct kind {
 
 /* ---- the operations ---- */
 
+static int run_create(struct operation *op)
+{
+    return zmqnet_cluster_create(op->dir.value, op->timeout_ms, &op->diag);
+}
+
 static int run_invite(struct operation *op)
 {
     return zmqnet_cluster_invite(op->dir.value, op->role.value, op->new_token, op->timeout_ms,
@@ -181,6 +186,7 @@ static napi_value files_to_js(napi_env env, const struct operation *op)
 }
 
 static const struct kind kinds[] = {
+    {"create", run_create, NULL},
     {"invite", run_invite, token_to_js},
     {"join", run_join, NULL},
     {"wait", run_wait, NULL},

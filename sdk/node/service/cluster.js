@@ -8,9 +8,9 @@ const TIMEOUT_MS = 30000; // ZMQNET_CLUSTER_TIMEOUT_MS
 const START_FACTOR = 20; // the next start may take this many times as long as the recovery
 const SLICE_MS = 1000; // of a wait, after which it notices a close()
 
-export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
-    if (!isManaged) return noCluster(peers);
-    return new Operations(async (operation, values) => {
+export function clusterOf(host, settings) {
+    const { isManaged, peers, directory: dataDir } = settings;
+    const run = async (operation, values) => {
         const { timeout = operation === "recover" ? Infinity : TIMEOUT_MS } = values;
         const since = performance.now();
         let deadline = since + timeout;
@@ -20,11 +20,15 @@ export function clusterOf(host, { isManaged, peers, directory: dataDir }) {
         // The start takes longer the more data was copied.
         if (deadline === Infinity)
             deadline = since + TIMEOUT_MS + START_FACTOR * (performance.now() - since);
+        if (operation === "create" && isManaged)
+            await awaitServing(host, dataDir, deadline, "is set up");
         if (operation === "join") await awaitServing(host, dataDir, deadline, "has joined");
         if (operation === "recover")
             await awaitServing(host, dataDir, deadline, `has recovered (${result.text})`);
         return result;
-    });
+    };
+    const isAtReplica = settings.isCandidate || settings.usesSocket || settings.asksForPeers;
+    return isManaged ? new Operations(run) : noCluster(peers, isAtReplica && run);
 }
 
 /* `done` says what has succeeded, so that nobody takes a timeout for its failure. */

@@ -833,8 +833,8 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods> 
     readonly client: Client;
     /** Lists, retries and discards timers and tasks, and resets the clock. */
     readonly operator: Operator;
-    /** Invites, joins and removes machines, grants access, and recovers. Any worker may use it. If
-     * the service was opened with a peers file, the operations reject with ECONFIG. */
+    /** Creates the installation, invites, joins and removes machines, grants access, and recovers.
+     * Any worker may use it. With a peers file, all operations but create() reject with ECONFIG. */
     readonly cluster: ClusterOperations;
     /**
      * Get the health of the service: a verdict, the machines, and the problems. Any worker may call

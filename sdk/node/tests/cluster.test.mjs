@@ -55,6 +55,30 @@ test("a worker thread may be terminated during an operation", async () => {
     await s.close();
 });
 
+test("a reachable replica is created before or after its start", async () => {
+    const reachable = async (name) => {
+        const listen = (await freeAddress()).replace("127.0.0.1", "0.0.0.0");
+        const options = { ...patient, awaitSetUp: true, listen, state: new Words() };
+        return new Replica(new Cluster(name), name, options);
+    };
+    const first = await reachable("first");
+    await until(() => first.clusterState() === "not_set_up");
+    await first.cluster.create(patient);
+
+    await new Cluster("second").create();
+    const second = await reachable("second");
+
+    const listed = alpha({ listen: "0.0.0.0", state: new Words() });
+    await until(() => listed.logStatus().awaitsSetUp);
+    await listed.cluster.create(patient);
+
+    for (const replica of [first, second, listed]) {
+        await replica.append("tea");
+        assert.equal(String((await replica.read("")).reply), "tea");
+        await replica.close();
+    }
+});
+
 test("a replica joins, and is then created again", async () => {
     const start = async (name) => {
         const options = { ...patient, create: true, listen: await freeAddress() };
@@ -141,7 +165,7 @@ test("no error and no handle shows a token", async () => {
 test("mistakes with a cluster get clear errors", async () => {
     const definition = { name: "Map", state: () => ({}), queries: { cluster: () => 1 } };
     assert.throws(() => service(definition), /`cluster` is reserved/);
-    assert.throws(() => alpha({ create: true }), /`create` is not an option here/);
+    assert.throws(() => alpha({ awaitSetUp: true }), /`awaitSetUp` is not an option here/);
 
     const cluster = new Cluster("nothing");
     await assert.rejects(cluster.meet("alpha"), /`addresses` must be an array of 1 to 16/);

@@ -102,6 +102,7 @@ CALLS = {
     "cluster_open": "Cluster",
     "cluster_connect": "Cluster",
     "cluster_check": "clusterState",
+    "cluster_create": "create",
     "cluster_invite": "invite",
     "cluster_join": "join",
     "cluster_wait": "wait",

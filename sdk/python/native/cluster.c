@@ -18,6 +18,15 @@ struct call {
 
 static PyObject *outcome(const struct call *call) { return py_outcome(call->status, &call->diag); }
 
+static PyObject *cluster_create(PyObject *module, PyObject *args)
+{
+    struct call call = {0};
+    if (!PyArg_ParseTuple(args, "yI", &call.dir, &call.timeout_ms))
+        return NULL;
+    PY_BLOCKING(call.status = zmqnet_cluster_create(call.dir, call.timeout_ms, &call.diag));
+    return outcome(&call);
+}
+
 static PyObject *cluster_invite(PyObject *module, PyObject *args)
 {
     struct call call = {0};
@@ -168,6 +177,7 @@ static PyObject *cluster_old_copies(PyObject *module, PyObject *args)
 bool py_add_cluster(PyObject *module)
 {
     static PyMethodDef functions[] = {
+        PY_METHOD("cluster_create", cluster_create, METH_VARARGS),
         PY_METHOD("cluster_invite", cluster_invite, METH_VARARGS),
         PY_METHOD("cluster_join", cluster_join, METH_VARARGS),
         PY_METHOD("cluster_wait", cluster_wait, METH_VARARGS),

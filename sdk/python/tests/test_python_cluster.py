@@ -137,10 +137,37 @@ with machine("alpha", create=True, state=Sum()) as alpha:
     passes(mesh, program)
 
 
+def test_a_reachable_state_machine_is_created_before_or_after_its_start(mesh):
+    program = """
+def reachable(name):
+    listen = ADDRESS[name].replace("127.0.0.1", "0.0.0.0")
+    return Replica(Cluster(name), name, await_set_up=True, listen=listen, state=Sum(), timeout=60)
+
+with reachable("alpha") as alpha:
+    until(lambda: alpha.cluster_state() == "not_set_up")
+    asyncio.run(alpha.cluster.aio.create(timeout=60))
+    assert alpha.append("5").reply == b"5" and alpha.cluster_state() == "member"
+
+Cluster("bravo").create()
+with reachable("bravo") as bravo:
+    assert bravo.append("7").reply == b"7"
+
+with open("sole.json", "w") as file:
+    file.write('{"replicas": [{"name": "sole", "address": "%s"}]}' % ADDRESS["charlie"])
+with Replica("sole.json", "sole", listen="0.0.0.0", state=Sum(), timeout=60) as sole:
+    until(lambda: sole.log_status().awaits_set_up)
+    sole.cluster.create(timeout=60)
+    assert sole.append("9").reply == b"9"
+    with raises(zmqnet.Error, match="uses a peers file"):
+        sole.cluster.invite()
+"""
+    passes(mesh, program)
+
+
 def test_mistakes_are_refused_without_showing_the_token(mesh):
     program = """
 with raises(TypeError, match="Pass zmqnet.Cluster"):
-    Replica("peers.json", "alpha", create=True)
+    Replica("peers.json", "alpha", await_set_up=True)
 with raises(TypeError, match="`data_dir`"):
     machine("alpha", state=Sum(), data_dir="elsewhere")
 with raises(zmqnet.Error) as raised:

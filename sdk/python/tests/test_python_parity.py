@@ -43,7 +43,7 @@ COUNTERPARTS = {
     "Cluster": "cluster_options.dir",
     **{
         f"Cluster.{name}": f"cluster_{name}"
-        for name in "invite join wait remove meet rotate grant revoke recover".split()
+        for name in "create invite join wait remove meet rotate grant revoke recover".split()
     },
     "Cluster.recover(set_aside)": "cluster_recover_with",
     "Replica(peers)": "cluster_open",

@@ -393,6 +393,7 @@ class Plan:
 
 # ---- cluster.c ----
 
+def cluster_create(dir: bytes, timeout_ms: int, /) -> Outcome: ...
 def cluster_invite(dir: bytes, timeout_ms: int, role: str | None, /) -> tuple[int, str, str]: ...
 def cluster_join(
     dir: bytes, timeout_ms: int, token: str, name: str | None, set_aside: bool, /

@@ -79,6 +79,18 @@ class Cluster:
 
     # ---- machines ----
 
+    def create(self, *, timeout: float | None = None) -> None:
+        """Start a new installation. Call it once, at one machine, when a person asks for it. If a
+        program called it at every start, a boot without the disk would start again from nothing.
+
+        A replica that other machines can reach and that has no data reports `not_set_up` until this
+        call, a join or a recovery. The call never changes existing data, so it is safe to repeat.
+
+        Unlike the other methods, it also works before the first start, and in the data directory of
+        a replica with a peers file. On `service.cluster` of a managed cluster, the call returns
+        when the service runs. With a peers file, it does not wait for the other replicas."""
+        self._run(lib.cluster_create, timeout)
+
     def invite(self, role: Role | None = None, *, timeout: float | None = None) -> str:
         """Return a token with which one machine can join within an hour. Keep it secret, because it
         is as valuable as a machine's key until it is used.
@@ -97,8 +109,8 @@ class Cluster:
     ) -> None:
         """Make this machine join the cluster that has issued `token`.
 
-        The machine must be alone in its own cluster, or fenced. It refuses calls during the join,
-        and continues as before if the join fails.
+        The machine must be not set up, alone in its own cluster, or fenced. It refuses calls during
+        the join, and continues as before if the join fails.
 
         name       The machine's name in that cluster. By default it keeps its name.
         set_aside  Joins even if the application has written data here. That data is then moved to
@@ -205,6 +217,10 @@ class AsyncCluster:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
+
+    async def create(self, *, timeout: float | None = None) -> None:
+        """See Cluster.create()."""
+        await asyncio.to_thread(self._cluster.create, timeout=timeout)
 
     async def invite(self, role: Role | None = None, *, timeout: float | None = None) -> str:
         """See Cluster.invite()."""

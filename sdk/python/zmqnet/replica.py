@@ -127,12 +127,12 @@ class Replica(Node):
     contains its key and its logs. `name` defaults to the stored name, or else to the host name. The
     sole machine of a cluster can be reached from the network only if `listen` is set.
 
-        replica = Replica(Cluster("machine.data"), create=True, listen="0.0.0.0")
+        replica = Replica(Cluster("machine.data"), await_set_up=True, listen="0.0.0.0")
 
     create                 Creates a cluster of one machine, unless the directory belongs to a
                            cluster, or `join` is set. With a peers file, it starts each log that no
                            replica has. Beyond loopback, a log otherwise waits for one
-                           `zmqnet cluster create`, so that a missing disk starts nothing.
+                           Cluster.create(), so that a missing disk starts nothing.
     await_set_up           Without `create` and `join`, opens a directory that belongs to no
                            cluster. Its logs then wait as they would with a peers file.
     join                   A token from Cluster.invite(). The machine joins after start(), and
@@ -430,16 +430,19 @@ class Replica(Node):
 
     @property
     def cluster(self) -> Cluster:
-        """The Cluster that the replica was created with. Raises Error if it has a peers file."""
-        if not isinstance(self._source, Cluster):
+        """The Cluster that the replica was created with. With a peers file, only its create()
+        works, and a replica without a log raises Error."""
+        if isinstance(self._source, Cluster):
+            return self._source
+        if not self._logs:
             raise Error(
                 f"the replica {self.name} uses a peers file, so it belongs to no managed cluster",
                 lib.ECONFIG,
             )
-        return self._source
+        return Cluster(os.fsdecode(self._logs[0]._options["data_dir"]))
 
     def cluster_state(self) -> str:
-        """Return "joining", "member" or "fenced", or "unmanaged" if the replica has a peers file.
+        """Return "not_set_up", "joining", "member" or "fenced", or "unmanaged" with a peers file.
 
         It does not block. Raises the Error that `on_end` gets, if there is one, and raises Error if
         the replica is not running."""

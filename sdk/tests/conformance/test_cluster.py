@@ -107,6 +107,83 @@ def machines(mesh, language):
         assert not any(token[-40:] in driver.proc.err.text() for token in machines.tokens)
 
 
+# ---- setting up ----
+
+
+def open_reachable(mesh, machines, machine, **options):
+    """Opens a machine that other machines can reach, and checks that it waits to be set up."""
+    worker = machines.open(machine, listen=f"0.0.0.0:{mesh.port[machine]}", wait=False, **options)
+    wait_until(lambda: awaits_set_up(worker), 60, "the machine asks to be set up")
+    return worker
+
+
+def awaits_set_up(worker):
+    problems = worker.ask("health")["problems"]
+    return [(one["code"], one["needs_person"]) for one in problems] == [("not_set_up", True)]
+
+
+def lose_disk(mesh, machine, worker):
+    worker.proc.kill()
+    shutil.rmtree(mesh.dir / machine)
+
+
+@pytest.mark.quick
+def test_a_reachable_machine_serves_nothing_until_it_is_created(mesh, machines):
+    [port] = ports.take(1)
+    (mesh.dir / "token").touch(0o600)
+    (mesh.dir / "token").write_text("a-token-for-the-requests-of-HTTP")
+    alpha = open_reachable(mesh, machines, "alpha", http=f"127.0.0.1:{port}", http_token="token")
+    assert (readiness(port, "/livez"), readiness(port)) == (200, 503)
+
+    def refusal():
+        return fails("ENOLEADER", add, alpha, "early", timeout=REFUSAL_SECONDS).text
+
+    wait_until(lambda: "not set up" in refusal(), 60, "a call fails, and says why")
+    worker = open_reachable(mesh, machines, "alpha")
+    worker.cluster("create", timeout=60)
+    assert [add(worker, "tea"), add(alpha, "rum")] == [1, 2] and codes(alpha) == []
+    wait_until(lambda: readiness(port) == 200, 60, "the machine is ready over HTTP")
+    alpha.cluster("create", timeout=60)
+    assert add(alpha, "gin") == 3, "a second call changes nothing"
+
+    worker.close()
+    lose_disk(mesh, "alpha", alpha)
+    open_reachable(mesh, machines, "alpha")
+
+
+def test_a_machine_that_is_not_set_up_joins(mesh, machines):
+    [alpha], bravo = machines.cluster_of(1), open_reachable(mesh, machines, "bravo")
+    bravo.cluster("join", machines.invite(alpha), timeout=60)
+    assert add(bravo, "rum") == 2 and members(alpha) == ["alpha", "bravo"]
+    lose_disk(mesh, "bravo", bravo)
+    open_reachable(mesh, machines, "bravo")
+
+
+def test_a_machine_that_is_not_set_up_recovers_from_a_backup(mesh, machines):
+    [alpha], bravo = machines.cluster_of(1), open_reachable(mesh, machines, "bravo")
+    assert alpha.ask("backup", path="last.backup")
+    bravo.cluster("recover", backup="last.backup", timeout=120)
+    assert add(bravo, "rum") == 2 and members(bravo) == ["bravo"]
+    lose_disk(mesh, "bravo", bravo)
+    open_reachable(mesh, machines, "bravo")
+
+
+def test_one_replica_of_a_peers_file_creates_the_log_for_all(mesh, machines):
+    (mesh.dir / "unused.json").rename(mesh.path)
+    mesh.make_keys()
+    workers = [
+        machines.open(name, listen=f"0.0.0.0:{mesh.port[name]}", wait=False) for name in mesh.names
+    ]
+    wait_until(lambda: awaits_set_up(workers[0]), 60, "the replicas ask to be set up")
+    client = machines.driver().start(SHOP, peers="peers.json", wait=False).ready()
+    assert "at a replica" in fails("ECONFIG", client.cluster, "create").text
+    assert not (mesh.dir / "shop.data").exists()
+
+    workers[1].cluster("create", timeout=60)
+    wait_until(lambda: codes(workers[0]) == [], 60, "the log has started")
+    assert [add(worker, name) for worker, name in zip(workers, mesh.names)] == [1, 2, 3]
+
+
 # ---- joining ----
 
 
@@ -185,9 +262,9 @@ def test_any_worker_can_join_and_all_handles_keep_working(mesh, machines):
     said(replica, "^leading", times=2)
 
 
-def readiness(port):
+def readiness(port, path="/readyz"):
     connection = http.client.HTTPConnection("127.0.0.1", port)
-    connection.request("GET", "/readyz")
+    connection.request("GET", path)
     return connection.getresponse().status
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`service.cluster`, whose join() and recover() also wait until the service runs again."""
+"""`service.cluster`, whose create(), join() and recover() also wait until the service runs."""
 
 import time
 import typing
@@ -17,15 +17,16 @@ class ServiceCluster(Cluster):
     """The worker that runs the replica opens it again by itself."""
 
     def __init__(self, host: Host) -> None:
-        if not host.settings.is_managed:
-            raise Error(
-                f"{host.name} was opened with {host.settings.peers}, and not as a machine of a "
-                "managed cluster. Use `cluster` in a process that opens the service on one of its "
-                "machines, without a peers file",
-                lib.ECONFIG,
-            )
         super().__init__(host.settings.directory)
         self._host = host
+
+    def create(self, *, timeout: float | None = None) -> None:
+        since = time.monotonic()
+        super().create(timeout=timeout)
+        if self._host.settings.is_managed:
+            self._await_service(
+                "this machine is set up", since, timeout or lib.CLUSTER_TIMEOUT_MS / 1000
+            )
 
     def join(
         self,
@@ -56,6 +57,21 @@ class ServiceCluster(Cluster):
     def _run(
         self, function: typing.Callable[..., typing.Any], timeout: float | None, *arguments: object
     ) -> typing.Any:
+        name, settings = self._host.name, self._host.settings
+        is_at_replica = settings.is_candidate or settings.uses_socket or settings.asks_for_peers
+        if not settings.is_managed and function is not lib.cluster_create:
+            raise Error(
+                f"{name} was opened with {settings.peers}, and not as a machine of a managed "
+                "cluster. Use `cluster` in a process that opens the service on one of its "
+                "machines, without a peers file",
+                lib.ECONFIG,
+            )
+        if not (settings.is_managed or is_at_replica):
+            raise Error(
+                f"{name} was opened as a client, which has no data directory. Call create() at a "
+                "replica",
+                lib.ECONFIG,
+            )
         to_ms(timeout, TIMEOUT_MAX_S)  # a wrong one fails before the wait
         self._host.await_start(timeout)
         return super()._run(function, timeout, *arguments)

@@ -280,8 +280,8 @@ class Service[S](Handle[S]):
 
     @property
     def cluster(self) -> Cluster:
-        """Invites, joins and removes machines, grants access, and recovers. Any worker may use it.
-        Raises Error if the service was opened with a peers file."""
+        """Creates the installation, invites, joins and removes machines, grants access, and
+        recovers. Any worker may use it. With a peers file, only create() works."""
         return ServiceCluster(self._host)
 
     def call[**P, R](self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
