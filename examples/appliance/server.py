@@ -147,6 +147,12 @@ async def health() -> zmqnet.Health:
     return await service.health()
 
 
+# Only the administrator can tell a new machine from one whose disk is missing.
+@admin.post("/create")
+async def create() -> None:
+    await service.cluster.create()
+
+
 @admin.post("/invite")
 async def invite() -> str:
     return await service.cluster.invite()

@@ -145,6 +145,9 @@ class Appliance:
             if path.is_file():
                 path.write_bytes(bytes(path.stat().st_size))
 
+    def lose_disk(self):
+        shutil.rmtree(self._dir / "licences.data")
+
     def ask(self, method, path, body=None, headers=()):
         """Returns None if the connection fails."""
         connection = http.client.HTTPConnection(
@@ -357,13 +360,17 @@ class Customer:
 
 def grow(customer, alpha, bravo, charlie):
     installed_at = time.time()
-    alpha.start().do("set-licence", product="cad", seats=SEATS)
+    alpha.start().reports("not_set_up")
+    alpha.do("create")
+    alpha.do("set-licence", product="cad", seats=SEATS)
     customer.all_is_well(alpha)
     assert customer.users.held[0].start >= installed_at + LEASE_SECONDS
-    assert bravo.start().ask("DELETE", "/leases/cad/somebody").code == 404, "it has not joined"
+    assert bravo.start().ask("DELETE", "/leases/cad/somebody").code == 503, "it has not joined"
     bravo.join(alpha)
     bravo.reports("no_failover")
-    charlie.start().do("set-licence", product="tried out", seats=1)
+    charlie.start().do("create")
+    assert charlie.ask("DELETE", "/leases/cad/somebody").code == 404, "it has not joined"
+    charlie.do("set-licence", product="tried out", seats=1)
     token = bravo.do("invite")
     assert "already has data" in charlie.do("join", 503, token=token)["detail"]
     charlie.do("join", token=token, set_aside=True)
@@ -541,13 +548,13 @@ def return_to_a_backup(customer, sole):
     customer.all_is_well(sole)
 
 
-def lose_the_only_copy(customer, sole):
+def lose_the_only_copy(customer, sole, lose, problem):
     known, stored = sole.get("backups"), customer.users.acknowledged()
     sole.do("back-up")
     [backup] = (backup for backup in sole.get("backups") if backup not in known)
     sole.cut_power()
-    sole.damage_data()
-    sole.start().reports("data_lost")
+    lose()
+    sole.start().reports(problem)
     assert sole.do("restore", path=backup["path"])["may_have_lost_writes"]
     customer.may_have_lost(sole, but_not=stored)
     customer.all_is_well(sole)
@@ -573,22 +580,24 @@ def test_the_life_of_an_installation():
             fill_the_store(customer, bravo)
             boot_all_in_the_future(customer, bravo)
             return_to_a_backup(customer, bravo)
-            lose_the_only_copy(customer, bravo)
+            lose_the_only_copy(customer, bravo, bravo.damage_data, "data_lost")
+            lose_the_only_copy(customer, bravo, bravo.lose_disk, "not_set_up")
 
 
-# ---- one machine, on loopback ----
+# ---- the page, without namespaces ----
 
 
 @contextlib.contextmanager
-def served():
+def served(name="alpha", backups="licences.backups"):
     """Yields the port of the example as it is shipped."""
     with Mesh(1, run=0) as mesh:
         mesh.path.unlink()
         [port] = ports.take(1)
         settings = {
             "LICENCE_PASSWORD": PASSWORD,
-            "LICENCE_MACHINE": "alpha",
-            "LICENCE_LISTEN": f"127.0.0.1:{mesh.port['alpha']}",
+            "LICENCE_MACHINE": name,
+            "LICENCE_LISTEN": f"0.0.0.0:{mesh.port['alpha']}",
+            "LICENCE_BACKUPS": str(backups),
         }
         command = ("uvicorn", "server:app", "--app-dir", EXAMPLE, "--port", port)
         server = mesh.spawn(sys.executable, "-m", *command, extra_env=python.ENVIRONMENT | settings)
@@ -615,9 +624,10 @@ def test_every_route_of_the_administrator_needs_the_password():
 
 
 @pytest.mark.limit(180)
-def test_the_page_in_a_browser():
+def test_the_page_in_a_browser(tmp_path):
     def shows(selector, text):
-        script = "return document.querySelector(arguments[0])?.innerText ?? ''"
+        script = """const found = document.querySelector(arguments[0]);
+            return found?.checkVisibility() ? found.innerText : ''"""
         try:
             wait_until(lambda: text in page.run(script, selector), 30, f"{selector} has {text}")
         except AssertionError as error:
@@ -626,9 +636,17 @@ def test_the_page_in_a_browser():
     def click(selector):
         page.run("document.querySelector(arguments[0]).click()", selector)
 
-    with served() as port, Browser(f"http://127.0.0.1:{port}/") as page:
+    def log_in_to_new_machine():
         page.run("window.confirm = () => true")
         page.type("#login input", PASSWORD + "\n")
+        shows("#set-up", "its disk may be missing")
+        assert page.run("return document.querySelector('#running').hidden")
+
+    backups = tmp_path / "backups"
+    with served(backups=backups) as port, Browser(f"http://127.0.0.1:{port}/") as page:
+        log_in_to_new_machine()
+        shows("#first-backups", "There is no backup")
+        click("#create button")
         shows("#machines", "working")
         shows("#backups", "Restore")  # the first scheduled backup
         page.type("#set-licence [name=product]", "<b>cad</b>")
@@ -646,6 +664,18 @@ def test_the_page_in_a_browser():
         assert [line for line in page.complaints() if line["level"] != "DEBUG"] == []
         click("#recover button")
         shows("#notice", "needs no recovery")
+
+        token = page.run("return document.querySelector('#token').value")
+        with served("bravo") as other, Browser(f"http://127.0.0.1:{other}/") as page:
+            log_in_to_new_machine()
+            page.type("#first-join input", token + "\n")
+            shows("#licences", "<b>cad</b>")
+
+    with served(backups=backups) as port, Browser(f"http://127.0.0.1:{port}/") as page:
+        log_in_to_new_machine()
+        shows("#first-backups", "Restore")
+        click("#first-backups button")
+        shows("#licences", "<b>cad</b>")
 
 
 @pytest.mark.limit(120)
