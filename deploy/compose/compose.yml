@@ -1,4 +1,8 @@
 # Three replicas with keys and a replicated log, on one machine: docs/guides/deploy.md.
+#
+# The replicas wait until you create the log, once:
+#     docker compose exec alpha zmqnet cluster create --data /var/lib/zmqnet/log
+# Do not automate that command, because it would start an empty log whenever the volumes are lost.
 
 x-container: &container
   image: zmqnet:0.6.0-dev
@@ -19,8 +23,6 @@ x-replica: &replica
 
 x-environment: &environment
   ZMQNET_PEERS: /etc/zmqnet/peers.json
-  # Set it to 1 in .env once the log exists: empty volumes then never begin a new log.
-  ZMQNET_REPLACE: ${ZMQNET_REPLACE:-0}
 
 # The peers file is mounted with its directory. A mount of the file alone would keep the old one
 # when an editor or `zmqnet keys init` replaces it.

@@ -1,5 +1,10 @@
 # Three replicas with keys and a replicated log. docs/guides/deploy.md makes the ConfigMap and the
 # Secret that they need.
+#
+# The replicas wait until you create the log, once:
+#     kubectl exec zmqnet-0 -- zmqnet cluster create --data /var/lib/zmqnet/log
+# Do not run that command in a Job or an init container, because it would start an empty log
+# whenever the volumes are lost.
 apiVersion: v1
 kind: Service
 metadata:
@@ -93,7 +98,7 @@ spec:
             httpGet: {path: /livez, port: http}
             periodSeconds: 2
             failureThreshold: 300
-          # Not /readyz: a restart helps no replica that waits for the others.
+          # Not /readyz: a restart helps no replica that waits for the others, or to be set up.
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10

@@ -163,18 +163,16 @@ class Compose(Engine):
                     self.stop_container(name)
                 for name in self.replicas:
                     self.start_container(name, self.container(name))
+            case ["compose", "restart"]:
+                self.command(["compose", "up", "-d"])
+            case ["compose", "exec", name, *command]:
+                done = self.run_in(self.containers[name], *command)
+                assert done.code == 0, done
             case ["compose", "run", "--rm", name, *args]:
                 done = self.run_in(self.container(name), "zmqnet", *args)
                 assert done.code == 0, done
             case _:
                 raise NotImplementedError(words)
-
-    def _interpolate(self, text):
-        dotenv = self.files / ".env"
-        variables = (
-            dict(line.split("=") for line in dotenv.read_text().split()) if dotenv.exists() else {}
-        )
-        return re.sub(r"\$\{(\w+):-(.*?)\}", lambda match: variables.get(match[1], match[2]), text)
 
     def _mount(self, source, target, mode="rw"):
         if source not in self.file["volumes"]:
@@ -192,8 +190,7 @@ class Compose(Engine):
             (self.files / self.file["secrets"][secret]["file"], f"/run/secrets/{secret}", "ro")
             for secret in service["secrets"]
         ]
-        variables = {key: self._interpolate(value) for key, value in service["environment"].items()}
-        return Container(service["user"], service.get("command"), variables, mounts)
+        return Container(service["user"], service.get("command"), service["environment"], mounts)
 
 
 class Kubernetes(Engine):
@@ -229,6 +226,8 @@ class Kubernetes(Engine):
                 self._shells.clear()
             case ["wait", "--for=condition=Ready", "-f", "restore.yml", _]:
                 assert self._shells
+            case ["wait", "--for=create" | "--for=jsonpath={.status.phase}=Running", pod, _]:
+                assert pod.removeprefix("pod/") in self.running()
             case ["wait", "--for=delete", "pod", "-l", label, _]:
                 assert tuple(label.split("=")) in self.set["template"]["metadata"]["labels"].items()
                 assert not self.running()
@@ -245,10 +244,9 @@ class Kubernetes(Engine):
                     self.spec["env"] = [v for v in self.spec["env"] if v["name"] != variable]
                     if is_set:
                         self.spec["env"].append({"name": variable, "value": value})
-                for name in reversed(self.running()):
-                    self.stop_container(name)
-                    self.start_pod(name)
-                    self.wait_probe(name, "readinessProbe")
+                self._replace_pods()
+            case ["rollout", "restart", target] if target == f"statefulset/{self.name}":
+                self._replace_pods()
             case ["rollout", "status", target] if target == f"statefulset/{self.name}":
                 for name in self.replicas:
                     self.wait_probe(name, "readinessProbe")
@@ -261,6 +259,12 @@ class Kubernetes(Engine):
                 assert done.code == 0, done
             case _:
                 raise NotImplementedError(words)
+
+    def _replace_pods(self):
+        for name in reversed(self.running()):
+            self.stop_container(name)
+            self.start_pod(name)
+            self.wait_probe(name, "readinessProbe")
 
     def _redirect(self, container, command, operator, file):
         done = self.run_at(

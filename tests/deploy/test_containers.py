@@ -19,6 +19,7 @@ pytestmark = [
     pytest.mark.limit(90),
 ]
 
+RESTART_PODS = "kubectl rollout restart statefulset/zmqnet"
 GUIDE = (env.ROOT / "docs/guides/deploy.md").read_text()
 
 
@@ -32,10 +33,11 @@ def token(engine):
     return "--user", ":" + (engine.files / "keys/http.token").read_text().strip()
 
 
-def wait_refuses_to_bootstrap(engine):
-    refusal = "log.waiting.*may only join one.*the option `replace`.*remove that option"
+def wait_not_set_up(engine):
     for name in engine.replicas:
-        wait_until(lambda: engine.procs[name].err.matching(refusal), 20, f"{name} waits for a log")
+        errors = engine.procs[name].err
+        wait_until(lambda: errors.matching("log.waiting.*cluster create"), 20, f"{name} waits")
+        assert not errors.matching("log.bootstrapped")
 
 
 def restart_keeps_the_log(engine, restart, start):
@@ -55,7 +57,7 @@ def restart_keeps_the_log(engine, restart, start):
 
 
 def test_the_log_survives_a_restart_under_compose():
-    start, forbid_new_log = commands("Compose")
+    [start] = commands("Compose")
     with Compose() as compose:
         compose.follow(start)
         for name in compose.replicas:
@@ -63,17 +65,17 @@ def test_the_log_survives_a_restart_under_compose():
             [published] = compose.file["services"][name]["ports"]
             assert compose.get(name, published.rpartition(":")[2], "/", *token(compose)) == 200
 
-        restart_keeps_the_log(compose, forbid_new_log, start)
+        restart_keeps_the_log(compose, "docker compose restart", start)
 
         for name in compose.replicas:
             compose.stop_container(name)
             shutil.rmtree(compose.volumes / name)
         compose.follow("docker compose up -d")
-        wait_refuses_to_bootstrap(compose)
+        wait_not_set_up(compose)
 
 
 def test_compose_needs_the_chown():
-    start, _ = commands("Compose")
+    [start] = commands("Compose")
     with Compose() as compose:
         compose.follow(start.partition("sudo chown")[0])
         done = compose.run_in(compose.container("client"), "zmqnet", "status")
@@ -81,13 +83,13 @@ def test_compose_needs_the_chown():
 
 
 def test_the_log_survives_a_restart_under_kubernetes():
-    start, forbid_new_log, reload = commands("Kubernetes")
+    start, reload = commands("Kubernetes")
     with Kubernetes() as cluster:
         cluster.follow(start)
         for name in cluster.replicas:
             cluster.wait_applied(name, "hello")
 
-        restart_keeps_the_log(cluster, forbid_new_log, start)
+        restart_keeps_the_log(cluster, RESTART_PODS, start)
 
         peers = json.loads((cluster.files / "peers.json").read_text())
         made = cluster.zmqnet("keys", "new", "monitor", "--json", "--dir", cluster.dir)
@@ -113,20 +115,20 @@ def test_the_log_survives_a_restart_under_kubernetes():
             cluster.stop_container(name)
             shutil.rmtree(cluster.claim(name))
         cluster.follow("kubectl apply -f zmqnet.yml")
-        wait_refuses_to_bootstrap(cluster)
+        wait_not_set_up(cluster)
 
 
 @pytest.mark.parametrize("policy", ["OnRootMismatch", "Always"])
 def test_kubernetes_starts_and_restores_as_another_user(policy):
-    start, forbid_new_log, _ = commands("Kubernetes")
+    start, _ = commands("Kubernetes")
     [back_up] = commands("Back up on Kubernetes")
-    copy, restore, forbid_again = commands("Restore on Kubernetes")
+    copy, restore, clean_up = commands("Restore on Kubernetes")
     with Kubernetes() as cluster:
         security = cluster.pod["securityContext"]
         security["fsGroupChangePolicy"] = policy
         cluster.follow(start)
         security["runAsUser"] += 1
-        cluster.follow(forbid_new_log)
+        cluster.follow(RESTART_PODS)
         cluster.follow(back_up)
         shells = cluster.files / "restore.yml"
         shells.write_text(
@@ -139,7 +141,7 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
                 cluster.claim(name).glob("log/raft/snapshot-*")
             ), "it has begun without the backup"
         security["runAsUser"] += 1
-        cluster.follow(forbid_again)
+        cluster.follow(clean_up)
         cluster.follow("kubectl exec zmqnet-0 -- zmqnet send --ordered restored")
         for name in cluster.replicas:
             cluster.wait_applied(name, "restored")
@@ -152,7 +154,7 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
                 ), path
 
 
-def test_a_pod_is_alive_and_unready_until_the_others_start():
+def test_a_pod_is_alive_and_unready_until_the_others_start_and_the_log_is_created():
     """So the pods have to start together, and have to find each other while they are unready."""
     with Kubernetes() as cluster:
         assert cluster.set["podManagementPolicy"] == "Parallel"
@@ -165,6 +167,12 @@ def test_a_pod_is_alive_and_unready_until_the_others_start():
         assert cluster.probe(first, "readinessProbe") == 503
         for name in others:
             cluster.start_pod(name)
+        wait_not_set_up(cluster)
+        for name in cluster.replicas:
+            assert cluster.probe(name, "startupProbe") == 200
+            assert cluster.probe(name, "livenessProbe") == 200
+            assert cluster.probe(name, "readinessProbe") == 503
+        cluster.follow(re.search(r".* cluster create .*", commands("Kubernetes")[0])[0])
         cluster.wait_probe(first, "readinessProbe")
 
 
