@@ -433,8 +433,8 @@ LOOP
 def test_the_code_of_the_guide_to_shipping_works(reader):
     code = {block.language: block.text for block in blocks("guides/ship.md")}
     with reader:
-        opening = re.sub(r"/var/(\w+)/", r"\1-", code["python"]).replace("0.0.0.0", "127.0.0.1")
-        inviting = "service.cluster.wait(timeout=60)\nassert service.cluster.invite()\n"
+        opening = re.sub(r"/var/(\w+)/", r"\1-", code["python"])
+        inviting = "service.cluster.create(timeout=60)\nassert service.cluster.invite()\n"
         (reader.dir / "product.py").write_text(reader.with_ports(opening) + inviting)
         (reader.dir / "product.c").write_text(AROUND_THE_LOOP.replace("LOOP", code["c"]))
         for command in [
