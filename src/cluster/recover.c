@@ -148,9 +148,8 @@ static int begin_epoch(struct zn_recovery *r)
     state->awaits_set_up = false;
     state->restores = true;
     state->restores_as_copy = r->makes_copy;
-    zn_recovery_say(
-        r, "The previous data is kept as %s, until you delete it with `zmqnet cluster old-copies`.",
-        zn_aside_name(state->aside_id).text);
+    zn_recovery_say(r, "The previous data is kept as the old copy %s, until you delete it.",
+                    zn_aside_name(state->aside_id).text);
     zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered",
                    "dropped=%" PRIu32 " may_have_lost_writes=%s directory=%s", r->report.dropped_n,
                    r->report.may_have_lost_writes ? "yes" : "no",
