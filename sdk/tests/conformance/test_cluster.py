@@ -659,7 +659,9 @@ def test_a_backup_with_another_schema_is_refused(machines):
     other = machines.open("bravo", SHOP | {"tables": {}, "fields": {"stock": ["int", 0]}})
     assert other.ask("backup", path="other.backup")
     [alpha] = machines.cluster_of(1)
-    error = fails("ECONFIG", alpha.cluster, "recover", backup="other.backup", set_aside=True, timeout=120)
+    error = fails(
+        "ECONFIG", alpha.cluster, "recover", backup="other.backup", set_aside=True, timeout=120
+    )
     assert "Nothing was changed" in error.text and alpha.query(KEYS) == ["tea"]
 
 
