@@ -193,8 +193,7 @@ static bool takes_other_installation(const struct sources *all, const struct sou
     if (r->cluster->state.document.machines_n > 1)
         return false;
     bool has_log = false;
-    EACH_SOURCE(s, all)
-    {
+    EACH_SOURCE (s, all) {
         if (r->sets_aside || s->identity.log_id == 0 || (only && only != s))
             continue;
         if (s->is_damaged || s->is_too_new)
@@ -263,8 +262,7 @@ static int use_file(struct sources *all)
     int rc = zn_inspect_label(r->backup, &id, &label, &fault) != 0
                  ? zn_error_set(&why, ZMQNET_ECONFIG, "%s", fault.what)
                  : 0;
-    EACH_SOURCE(s, all)
-    {
+    EACH_SOURCE (s, all) {
         if (rc != 0 || strcmp(label.log, s->row->name) != 0)
             continue;
         if (zn_choice_is_foreign(&s->identity, &label.identity) &&
@@ -297,8 +295,8 @@ static bool undoes_migration(const struct sources *all)
 {
     char real[PATH_MAX];
     bool has_too_new = false;
-    EACH_SOURCE(s, all)
-    has_too_new |= s->is_too_new;
+    EACH_SOURCE (s, all)
+        has_too_new |= s->is_too_new;
     return has_too_new && zn_fs_realpath(all->recovery->backup, real) &&
            strcmp(strrchr(real, '/') + 1, ZN_UPGRADES_DIR) == 0;
 }
@@ -308,8 +306,7 @@ static int use_directory(struct sources *all)
     struct zn_recovery *r = all->recovery;
     const bool takes_other = takes_other_installation(all, nullptr);
     const bool is_undo = undoes_migration(all);
-    EACH_SOURCE(s, all)
-    {
+    EACH_SOURCE (s, all) {
         const struct zn_choice_options options = {.dir = r->backup,
                                                   .log = s->row->name,
                                                   .present = s->identity,
@@ -332,9 +329,9 @@ static int use_directory(struct sources *all)
 
 static bool has_any_copy(const struct sources *all)
 {
-    EACH_SOURCE(s, all)
-    if (s->index != 0)
-        return true;
+    EACH_SOURCE (s, all)
+        if (s->index != 0)
+            return true;
     return false;
 }
 
@@ -462,11 +459,10 @@ static bool is_new(const struct source *s)
 static int use_all_survivors(struct sources *all)
 {
     struct zn_recovery *r = all->recovery;
-    EACH_SOURCE(s, all)
-    if (s->index == 0 && !is_new(s) && use_survivors(s) != 0)
-        return r->diag->code;
-    EACH_SOURCE(s, all)
-    {
+    EACH_SOURCE (s, all)
+        if (s->index == 0 && !is_new(s) && use_survivors(s) != 0)
+            return r->diag->code;
+    EACH_SOURCE (s, all) {
         if (s->index != 0)
             continue;
         /* The machine's disk may just not be mounted. */
@@ -503,8 +499,8 @@ static int check_space(const struct sources *all)
     const struct zn_recovery *r = all->recovery;
     uint64_t needed_bytes = all->needed_bytes;
     uint64_t free_bytes;
-    EACH_SOURCE(s, all)
-    needed_bytes += s->bytes; /* a restore copies the file */
+    EACH_SOURCE (s, all)
+        needed_bytes += s->bytes; /* a restore copies the file */
     /* The logs may have a disk of their own. */
     int logs = zn_fs_open(r->cluster->dir_fd, ZN_MACHINE_LOGS, O_RDONLY | O_DIRECTORY);
     const int rc = zn_fs_free_bytes(logs >= 0 ? logs : r->cluster->dir_fd, &free_bytes);
