@@ -111,7 +111,7 @@ CALLS = {
     "cluster_rotate": "rotate",
     "cluster_grant": "grant",
     "cluster_revoke": "revoke",
-    "cluster_recover": "recover",
+    "cluster_old_copies": "oldCopies",
     "cluster_recover_with": "recover",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
@@ -142,11 +142,13 @@ RENAMED = {
     "raft_options.records_bytes_max": "open",
     "backup_schedule.interval_s": "every",
     "backup_file.bytes": "size",
+    "old_copy.bytes": "size",
     "cluster_options.dir": "dataDir",
     "cluster_options.on_end": "error",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
+    "the addon uses the form that takes options": ["cluster_recover"],
     "the addon uses the internal form, which also takes the path of a key": ["reload_file"],
     "it blocks, and the package uses the asynchronous form": [
         "broadcast",

@@ -43,15 +43,16 @@ COUNTERPARTS = {
     "Cluster": "cluster_options.dir",
     **{
         f"Cluster.{name}": f"cluster_{name}"
-        for name in "create invite join wait remove meet rotate grant revoke recover".split()
+        for name in "create invite join wait remove meet rotate grant revoke recover old_copies".split()
     },
     "Cluster.recover(set_aside)": "cluster_recover_with",
     "Replica(peers)": "cluster_open",
     "Replica.cluster_state": "cluster_check",
     **{
         f"Replica({name})": f"cluster_options.{name}"
-        for name in "create join set_aside advertise on_end".split()
+        for name in "await_set_up join set_aside advertise on_end".split()
     },
+    "Replica(create)": "cluster_options.create raft_options.create",
     **{f"open({name})": f"service_options.{name}" for name in ("join", "set_aside", "advertise")},
     "Node.peers": "node_peers",
     "Node.name": "node_name",
@@ -163,6 +164,7 @@ LEFT_OUT = {
     "migrate_work": "a migration has `data.work()`",
     "task_wait": "a task is interrupted or cancelled, so it need not ask",
     "service_list_work service_retry_work service_discard_work service_resume service_reset_clock service_shorten_keys": "the command `zmqnet` does this",
+    "service_options.keep_running service_options.on_reopen": "a handle outlives the replica by itself",
     "raft_txn": "a service reads its records only in queries",
     "raft_copy_reply": "the package keeps a reply alive for as long as the library needs it",
     "observe callbacks.logger callbacks.log_level callbacks.on_event callbacks.on_close": "for C libraries; the HTTP server is the only user, and a program has `on_event` and `logging`",
