@@ -23,9 +23,9 @@
  *  10. A revocation is done when every listed machine has stored it.
  *  11. A log that no program has opened neither moves to new machines nor changes its voters.
  *      So a running machine that has such a log must stay, unless its key is stolen.
- *  12. A log is listed while a machine has it, runs it or has lost it. The last copy of a listed log
- *      must stay, even if its machine is down. If that machine is stolen, the log stays listed as an
- *      orphan, so that it does not begin again by itself.
+ *  12. A log is listed while a machine has it, runs it or has lost it. The last copy of a listed
+ *      log must stay, even if its machine is down. If that machine is stolen, the log stays listed
+ *      as an orphan, so that it does not begin again by itself.
  */
 #ifndef ZN_CLUSTER_CORE_EDIT_H
 #define ZN_CLUSTER_CORE_EDIT_H

@@ -246,8 +246,10 @@ void sim_managed_join(struct sim_host *host, enum zmqnet_role role, enum sim_joi
     site->appends[0].log_id = 0;
     if (is_fenced && is_running)
         site->token[0] = '\0';
-    if (!is_fenced && how != SIM_JOIN_AT_OPEN)
+    if (!is_fenced && how != SIM_JOIN_AT_OPEN && !site->has_closed_data)
         start_alone(host);
+    else if (site->has_closed_data)
+        sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_WAIT}, host);
     site->makes_calls = how != SIM_JOIN_RUNNING;
     if (!is_fenced && how >= SIM_JOIN_RUNNING_WITH_DATA)
         sim_managed_await_calls(host);

@@ -132,6 +132,7 @@ ROWS = {
     "threads for the file operations of shards": "ZN_FILE_THREADS_MAX",
     "machines of a managed cluster": "ZN_MACHINES_MAX",
     "machines that vote, unless their invitations name a role": "ZN_DEFAULT_VOTERS",
+    "logs of which a machine knows, including closed ones": "ZN_CATALOG_MAX",
     "open invitations": "ZN_INVITATIONS_MAX",
     "buffer for a token": "ZMQNET_TOKEN_MAX B",
     "addresses in a token": "ZN_TOKEN_CONTACTS_MAX",
