@@ -231,7 +231,7 @@ static bool replaces_stand_in(struct zn_election *election)
     return replaces;
 }
 
-static enum zn_admission admission_to(struct zn_election *election, const json_t *claim,
+static enum zn_worker_admission admission_to(struct zn_election *election, const json_t *claim,
                                       uint64_t now_us)
 {
     const bool is_new = election->admission == ZN_OUTSIDE;
@@ -257,7 +257,7 @@ static void enter(struct zn_election *election, uint64_t now_us)
         return;
     json_t *claim = read_file(election, "claim.json"), *ours = new_claim(election);
     const bool has_owner = is_held(election, OPEN);
-    const enum zn_admission admission = admission_to(election, claim, now_us);
+    const enum zn_worker_admission admission = admission_to(election, claim, now_us);
     const bool is_news = admission != election->admission;
     if (is_news && claim && ours && (has_owner || is_held(election, REPLICA)))
         check_claim(election, claim, ours);

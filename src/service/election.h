@@ -67,7 +67,7 @@ struct zn_worker_facts {
     const char *schemas; /* a JSON object with the schema of each service that it executes */
 };
 
-enum zn_admission : uint8_t { ZN_OUTSIDE, ZN_GUEST, ZN_HEIR, ZN_ADMITTED };
+enum zn_worker_admission : uint8_t { ZN_OUTSIDE, ZN_GUEST, ZN_HEIR, ZN_ADMITTED };
 
 /* It owns no memory, so a child of fork() can use its copy, whatever the parent was doing. */
 struct zn_election {
@@ -81,7 +81,7 @@ struct zn_election {
     struct zn_candidate candidate;
     char program[256];
     int fd; /* of the locks, or -1 if this worker is no candidate */
-    enum zn_admission admission;
+    enum zn_worker_admission admission;
     uint64_t own_byte, parent_byte; /* the latter may be 0 */
     uint64_t children_until_us, settled_us, won_us;
     bool has_won, has_started;

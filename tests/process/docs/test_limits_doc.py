@@ -133,6 +133,7 @@ ROWS = {
     "machines of a managed cluster": "ZN_MACHINES_MAX",
     "machines that vote, unless their invitations name a role": "ZN_DEFAULT_VOTERS",
     "logs of which a machine knows, including closed ones": "ZN_CATALOG_MAX",
+    "epochs of clones that a machine has rejected": "ZN_REJECTED_EPOCHS_MAX",
     "open invitations": "ZN_INVITATIONS_MAX",
     "buffer for a token": "ZMQNET_TOKEN_MAX B",
     "addresses in a token": "ZN_TOKEN_CONTACTS_MAX",
