@@ -15,11 +15,15 @@ class Log(Mesh):
     def __init__(self, count=3, keyed=False):
         super().__init__(count, run=0, keyed=keyed)
 
-    def begin(self, *names, args=()):
+    def spawn_replicas(self, *names, args=()):
+        """Start replicas, without waiting for them."""
         for name in names:
             self.adopt(
                 name, self.spawn_zmqnet("serve", "-n", name, "--data", self.dir / name, *args)
             )
+
+    def begin(self, *names, args=()):
+        self.spawn_replicas(*names, args=args)
         for name in names:
             self.wait_ready(name)
 

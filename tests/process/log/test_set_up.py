@@ -38,13 +38,14 @@ def lose_all_disks(log):
 @pytest.mark.quick
 def test_replicas_wait_for_one_request_and_wait_again_without_their_disks():
     with Log() as log:
-        log.begin(*log.names, args=REACHABLE)
+        log.spawn_replicas(*log.names, args=REACHABLE)
         remedy = awaits_set_up(log)["remedy"]
         assert all(word in remedy for word in ("mounted", "join", "restore"))
         assert [problem["code"] for problem in log.health()["problems"]] == ["not_set_up"]
         refused = log.append("early", "-t", "100s")
         assert refused.code == 1 and "not set up" in refused.out, refused
 
+        assert not log.procs["alpha"].out.matching("^ready ")
         assert create(log, "charlie").code == 0
         log.wait_complete()
         serves(log)
@@ -52,7 +53,7 @@ def test_replicas_wait_for_one_request_and_wait_again_without_their_disks():
         assert create(log, "alpha").code == 0 and not (log.dir / "alpha" / REQUEST).exists()
 
         lose_all_disks(log)
-        log.begin(*log.names, args=REACHABLE)
+        log.spawn_replicas(*log.names, args=REACHABLE)
         awaits_set_up(log)
 
 
@@ -87,7 +88,7 @@ def test_a_restore_waits_for_a_request():
         serves(log)
         assert log.zmqnet("backup", "old.backup").code == 0
         lose_all_disks(log)
-        log.begin("alpha", args=(*REACHABLE, "--restore", "old.backup"))
+        log.spawn_replicas("alpha", args=(*REACHABLE, "--restore", "old.backup"))
         awaits_set_up(log)
         assert create(log, "alpha").code == 0
         errors = log.procs["alpha"].err
@@ -98,8 +99,8 @@ def test_backups_at_one_replica_hold_back_all_replicas_on_loopback():
     with Log(2) as log:
 
         def start():
-            log.begin("alpha")
-            log.begin("bravo", args=("--backups", "backups"))
+            log.spawn_replicas("alpha")
+            log.spawn_replicas("bravo", args=("--backups", "backups"))
 
         start()
         wait_until(lambda: list(log.dir.glob("backups/*.backup")), 60, "there is a backup")
@@ -145,7 +146,7 @@ def test_the_service_manager_hears_that_the_replica_waits():
         manager.bind(str(log.dir / "notify"))
         manager.settimeout(60)
         log.environment["NOTIFY_SOCKET"] = str(log.dir / "notify")
-        log.begin("alpha", args=REACHABLE)
+        log.spawn_replicas("alpha", args=REACHABLE)
         while not manager.recv(1024).startswith(b"READY=1\nSTATUS=not set up"):
             pass
         assert create(log, "alpha").code == 0

@@ -252,6 +252,7 @@ def test_the_path_may_be_longer_than_a_socket_address(length):
         while length - len(str(data)) > 200:
             data /= "d" * 100
         data /= "e" * (length - len(str(data)) - 1)
+        data.parent.mkdir(parents=True, exist_ok=True)
         log.start("alpha", args=["--data", data])
         assert (data / SOCKET).is_socket()
         is_healthy(data)
