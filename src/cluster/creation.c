@@ -54,11 +54,24 @@ void zn_creation_begin(struct zn_cluster *cluster)
         zn_cluster_settle(cluster);
 }
 
+static bool may_only_join(const struct zn_catalog *catalog)
+{
+    ZN_EACH_LOG (row, catalog)
+        if (row->open && row->data == ZN_DATA_NONE && row->open->actor->options->replace)
+            return true;
+    return false;
+}
+
 void zn_creation_serve(struct zn_cluster *cluster, struct zn_answer *answer)
 {
     assert(zn_life_traits(cluster->life)->takes_calls);
     if (zn_inventory_check(cluster, ZN_OPERATION_CREATE, &answer->diag) != 0) {
         answer->verdict = ZN_VERDICT_BLOCKED; /* a lost log may be about to return from a peer */
+    } else if (may_only_join(&cluster->state.catalog)) {
+        answer->verdict = ZN_VERDICT_REFUSED;
+        zn_error_set(&answer->diag, ZMQNET_ECONFIG,
+                     "this machine may only join an existing log, because the option `replace` is "
+                     "set. Start it without that option, and repeat this");
     } else if (set_up(cluster, &answer->diag) != 0 ||
                !zn_cluster_in_loop(cluster, request_logs, nullptr)) {
         answer->verdict = ZN_VERDICT_WAITS;

@@ -281,20 +281,26 @@ int zn_machine_list_backups(const char *recovery_dir, struct zn_catalog *catalog
     return rc == 0 && scan.is_full ? zn_machine_fail_for_logs(recovery_dir, diag) : rc;
 }
 
+bool zn_machine_is_set_up(const char *dir, bool if_unreadable)
+{
+    struct zmqnet_diag unread;
+    struct zn_machine_state *state = calloc(1, sizeof *state);
+    if (!state)
+        return if_unreadable;
+    const int rc = zn_state_load(state, dir, &unread);
+    const bool is_set_up = rc == 0 && state->standing != ZN_UNJOINED && !state->awaits_set_up;
+    zn_state_clear(state);
+    free(state);
+    return rc < 0 ? if_unreadable : is_set_up;
+}
+
 /* Files that cannot be read count as data. Opening the machine then reports them. */
 static bool has_data(const char *dir)
 {
     struct zmqnet_diag unread;
     struct zn_catalog logs = {};
-    struct zn_machine_state *state = calloc(1, sizeof *state);
-    if (!state)
-        return false;
-    const int rc = zn_state_load(state, dir, &unread);
-    const bool has_cluster =
-        rc < 0 || (rc == 0 && state->standing != ZN_UNJOINED && !state->awaits_set_up);
-    zn_state_clear(state);
-    free(state);
-    return has_cluster || zn_fs_access(zn_path_in(dir, ZN_MANIFEST_NAME).text) == 0 ||
+    return zn_machine_is_set_up(dir, true) ||
+           zn_fs_access(zn_path_in(dir, ZN_MANIFEST_NAME).text) == 0 ||
            zn_machine_list_logs(zn_path_in(dir, ZN_MACHINE_LOGS).text, &logs, &unread) != 0 ||
            zn_catalog_has(&logs, ZN_DATA_STORED);
 }

@@ -70,6 +70,8 @@ int zn_machine_find_logs(const char *dir, enum zn_logs_found *found, struct zmqn
 /* Explains that the catalog is full. */
 int zn_machine_fail_for_logs(const char *dir, struct zmqnet_diag *diag);
 
+/* Returns whether the directory has a machine that was created, has joined or has recovered. */
+[[nodiscard]] bool zn_machine_is_set_up(const char *dir, bool if_unreadable);
 /* Fails if the directory has no data, because the machine was meant to join a cluster, and would
  * create one instead. `absence` says why there is no token. Changes nothing. */
 int zn_machine_check_without_token(const char *dir, const char *absence, struct zmqnet_diag *diag);

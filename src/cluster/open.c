@@ -39,12 +39,22 @@ static bool has_used_a_token(const struct zn_machine_state *state)
     return memcmp(state->used_invitation, never, ZN_KEY_BYTES) != 0;
 }
 
+/* `host` may be "". A name counts, because it is not looked up. */
+static bool is_beyond_loopback(const char *host)
+{
+    union zn_address found[ZN_ADDRESSES_MAX];
+    return host[0] && strcmp(host, "localhost") != 0 &&
+           (zn_address_find(host, 1, true, found) == 0 || !zn_address_is_loopback(found));
+}
+
 static struct zn_opening_plan plan_opening(struct zn_cluster *cluster, const char *log)
 {
     const struct zn_machine_state *state = &cluster->state;
     const struct zn_document *document = &state->document;
     const struct zn_catalog_row *row = zn_catalog_find(&state->catalog, log);
     const int self = zn_document_find(document, state->name);
+    struct zn_host_port advertised = {};
+    (void)zn_host_port_parse(cluster->advertised, ZMQNET_CLUSTER_PORT, &advertised);
     return zn_catalog_plan_opening((struct zn_opening_facts){
         .life = zn_state_life(state),
         .data = row ? row->data : ZN_DATA_NONE,
@@ -52,6 +62,8 @@ static struct zn_opening_plan plan_opening(struct zn_cluster *cluster, const cha
         .was_replaced = has_used_a_token(state) || document->lineage.epochs_n > 1,
         .has_role = self >= 0 && zn_document_role(document, (size_t)self) != ZMQNET_ROLE_NONE,
         .is_listed = zn_listed_logs_find(&document->logs, log) >= 0,
+        .is_networked =
+            is_beyond_loopback(state->listen_host) || is_beyond_loopback(advertised.host),
         .is_requested = cluster->creates,
     });
 }

@@ -170,7 +170,7 @@ int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms, struct zmqnet_di
     call.needs_no_replica = true;
     if (call.diag->code != 0)
         return call_end(&call);
-    bool has_data = zn_creation_finds_log(dir, nullptr, true) ||
+    bool has_data = zn_machine_is_set_up(dir, false) || zn_creation_finds_log(dir, nullptr, true) ||
                     zn_creation_finds_log(zn_path_in(dir, ZN_MACHINE_LOGS).text, nullptr, true);
     int error = has_data ? 0 : zn_creation_request(dir);
     if (error != 0)

@@ -21,6 +21,7 @@
 static constexpr uint64_t RESPAWN_US = 3 * ZN_SECOND; /* a server replaces a worker sooner */
 static constexpr uint64_t SETTLE_US = 300 * ZN_MS;    /* for other workers to outbid a new claim */
 static constexpr uint64_t STAND_IN_US = 60 * ZN_SECOND; /* a program restarts sooner */
+static constexpr uint64_t RETURN_US = 10 * ZN_SECOND;   /* as above, but nobody serves meanwhile */
 
 /* The bytes of the lock file. Those from OPEN on are shared, except for SET_UP. */
 enum : uint64_t {
@@ -163,6 +164,15 @@ static json_t *new_claim(const struct zn_election *election)
                      self->is_thread, "program", election->program);
 }
 
+/* Notes in `ours` from which program the directory has last passed to another one. */
+static json_t *succeeding(json_t *ours, const json_t *claim)
+{
+    const bool is_same = strcmp(text_in(claim, "program"), text_in(ours, "program")) == 0;
+    json_object_set_new(ours, "former",
+                        json_string(text_in(claim, is_same ? "former" : "program")));
+    return ours;
+}
+
 /* The order is total, or two workers would outbid each other for ever. */
 static bool is_later_than(const struct zn_election *election, const json_t *claim)
 {
@@ -232,7 +242,7 @@ static bool replaces_stand_in(struct zn_election *election)
 }
 
 static enum zn_worker_admission admission_to(struct zn_election *election, const json_t *claim,
-                                      uint64_t now_us)
+                                             uint64_t now_us)
 {
     const bool is_new = election->admission == ZN_OUTSIDE;
     const bool has_owner = is_held(election, OPEN);
@@ -244,6 +254,11 @@ static enum zn_worker_admission admission_to(struct zn_election *election, const
     if (is_new && !has_owner && (!is_held(election, REPLICA) || replaces_stand_in(election)))
         return ZN_ADMITTED;
     if (election->has_won && !has_owner && now_us >= election->won_us + STAND_IN_US)
+        return ZN_ADMITTED;
+    if (has_owner || is_held(election, REPLICA))
+        election->used_us = now_us;
+    if (now_us >= election->used_us + RETURN_US &&
+        strcmp(text_in(claim, "former"), election->program) == 0)
         return ZN_ADMITTED;
     if (text_in(claim, "program")[0] || election->admission == ZN_GUEST)
         return ZN_GUEST;
@@ -266,7 +281,7 @@ static void enter(struct zn_election *election, uint64_t now_us)
         if (has_owner && text_in(claim, "program")[0])
             json_object_set(ours, "program", json_object_get(claim, "program"));
         if (!has_owner || is_later_than(election, claim))
-            write_json(election, "claim.json", json_incref(ours));
+            write_json(election, "claim.json", json_incref(succeeding(ours, claim)));
     }
     if (election->error.code == 0) {
         election->must_warn = election->admission == ZN_OUTSIDE && admission != ZN_ADMITTED &&
@@ -294,7 +309,7 @@ static bool has_latest_code(struct zn_election *election, uint64_t now_us)
     if (bids && lock(election, SET_UP, F_WRLCK)) {
         json_t *present = read_file(election, "claim.json");
         if (json_equal(present, claim))
-            write_json(election, "claim.json", new_claim(election));
+            write_json(election, "claim.json", succeeding(new_claim(election), claim));
         json_decref(present);
         lock(election, SET_UP, F_UNLCK);
     }

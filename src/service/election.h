@@ -12,6 +12,8 @@
  * Stand-in       A guest runs the replica only while no admitted worker is left, and only if its
  *                code is the code that ran last. So a guest never deploys anything. After a minute,
  *                the program is not just restarting, and the directory passes to the guest's.
+ * Return         A script may find the directory unused while its server restarts. So a guest of
+ *                the former program is admitted when the directory has been unused for 10 seconds.
  * Heir           A worker of 0.5.0 publishes no name. A guest of such workers is admitted when the
  *                last of them has left, because that guest may be their replacement.
  * Latest code    Only the code that was loaded last is eligible. When its last worker has left, the
@@ -83,7 +85,7 @@ struct zn_election {
     int fd; /* of the locks, or -1 if this worker is no candidate */
     enum zn_worker_admission admission;
     uint64_t own_byte, parent_byte; /* the latter may be 0 */
-    uint64_t children_until_us, settled_us, won_us;
+    uint64_t children_until_us, settled_us, won_us, used_us;
     bool has_won, has_started;
     uint64_t schemas_hash; /* of those in replica.json while this worker is ready, or 0 */
 };

@@ -7,7 +7,7 @@ test_node_upgrades.py the migrations, and test_node_types.py the types.
 
 import pytest
 
-from support import nodejs, python
+from support import env, nodejs, proc, python
 from support.mesh import Mesh
 from support.wait import holds_for, wait_until
 
@@ -314,3 +314,11 @@ def test_an_interruption_leaves_nothing_behind_in_any_thread():
 def test_no_call_is_interrupted_under_a_debugger():
     with Mesh(1, run=0) as mesh:
         assert mesh.spawn("node", "--inspect=0", nodejs.program("debugged.mjs")).wait(60) == 0
+
+
+def test_a_program_has_the_same_name_in_each_directory_of_a_release(tmp_path):
+    module = (env.ROOT / "sdk/node/service/program.js").as_uri()
+    (tmp_path / "package.json").write_text('{"main": "server.mjs"}')
+    (tmp_path / "server.mjs").write_text(f'console.log((await import("{module}")).programName());')
+    for script in ".", "server.mjs":
+        assert proc.run("node", script, cwd=tmp_path, seconds=60).out == "server\n"

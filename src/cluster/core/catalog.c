@@ -63,7 +63,7 @@ struct zn_opening_plan zn_catalog_plan_opening(struct zn_opening_facts facts)
     else if (facts.is_requested || facts.life == ZN_LIFE_RESTORING)
         plan.start = ZN_START_NOW;
     else if (facts.life == ZN_LIFE_NOT_SET_UP)
-        plan.start = ZN_START_AS_FIRST;
+        plan.start = facts.is_networked ? ZN_START_ON_REQUEST : ZN_START_AS_FIRST;
     return plan;
 }
 

@@ -56,6 +56,8 @@ struct zn_opening_facts {
     bool was_replaced; /* a join or a recovery has replaced the machine's data at some time */
     bool has_role;     /* the machine takes part in the logs */
     bool is_listed;    /* the cluster's document lists the log */
+    /* The machine is meant to be reached over the network, even if this start does not listen. */
+    bool is_networked;
     bool is_requested; /* this start is an explicit creation */
 };
 

@@ -585,10 +585,15 @@ int zn_aside_delete_copy(const struct zn_old_copy *copy)
     int fd = zn_fs_open(copy->dir, copy->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     if (fd < 0)
         return unless_missing(errno);
-    /* NFS cannot lock a directory. */
-    const int error = zn_fs_lock(fd) != 0 && errno == EWOULDBLOCK
-                          ? EWOULDBLOCK
-                          : delete_tree(copy->dir, copy->name, (struct sweep){.is_copy = true});
+    /* A replica may run in the copy, through a link. NFS cannot lock a directory. */
+    int lock_fd = zn_fs_open(fd, ZN_LOCK_NAME, O_RDWR | O_NOFOLLOW);
+    int error = is_mount_point(copy->dir, copy->name) ? EBUSY : 0;
+    if ((zn_fs_lock(fd) != 0 && errno == EWOULDBLOCK) ||
+        (lock_fd >= 0 && zn_fs_lock(lock_fd) != 0 && errno == EWOULDBLOCK))
+        error = EWOULDBLOCK;
+    if (error == 0)
+        error = delete_tree(copy->dir, copy->name, (struct sweep){.is_copy = true});
+    zn_fs_close(&lock_fd);
     zn_fs_close(&fd);
     return error;
 }

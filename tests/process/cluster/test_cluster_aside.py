@@ -175,6 +175,18 @@ def test_old_copies_are_listed_and_deleted_while_the_machine_runs_or_not():
         cluster.wait_applied("three", "alpha")
 
 
+def test_a_copy_in_which_a_replica_runs_is_not_deleted():
+    with Cluster(2) as cluster:
+        create_with_backup(cluster)
+        cluster.operate("recover", "one.backup")
+        (copy,) = cluster.set_aside("alpha")
+        (cluster.dir / "bravo").mkdir(0o700)
+        (cluster.dir / "bravo/log").symlink_to(copy)
+        cluster.create("bravo")
+        assert delete(cluster, "all").json["deleted"] == []
+        assert (copy / "MANIFEST").exists()
+
+
 def make_due(cluster, aside_id):
     """Store what a join stores when it commits. The file's checksum is FNV-1a."""
     stored = cluster.file("alpha")

@@ -6,7 +6,9 @@ import shutil
 
 import pytest
 
+from support import env
 from support.cluster import Counters
+from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
 
@@ -51,9 +53,36 @@ def test_a_request_before_the_first_start_is_used_once():
         assert not list((cluster.dir / "alpha").glob("*create*"))
         cluster.kill("alpha")
         shutil.rmtree(cluster.dir / "alpha/log")
+        assert "will be created" not in cluster.operate("create").out
         cluster.begin("alpha")
         cluster.reports("data_lost", "alpha", source=cluster.health_at("alpha"))
         assert "has lost the data" in cluster.fails("create")
+
+
+def begin_with(cluster, **variables):
+    variables = {f"ZMQNET_{key}": value for key, value in {"DATA": "alpha", **variables}.items()}
+    cluster.adopt("alpha", cluster.spawn(env.BUILD / "service-counter", extra_env=variables))
+    wait_until(lambda: cluster.at("alpha", "status", "--json").json.get("health"), 30, "it runs")
+
+
+@pytest.mark.parametrize("has_listened", [False, True])
+def test_a_machine_that_is_meant_for_the_network_waits_even_if_it_does_not_listen(has_listened):
+    with Reachable(1) as cluster:
+        if has_listened:
+            cluster.begin_waiting("alpha")
+            cluster.kill("alpha")
+        begin_with(cluster, **{} if has_listened else {"ADVERTISE": "192.0.2.1"})
+        cluster.reports("not_set_up", None, "cluster create", True, cluster.health_at("alpha"))
+        cluster.operate("create")
+        assert cluster.count() == 1
+
+
+def test_a_machine_that_may_only_join_refuses_a_creation():
+    with Reachable(1) as cluster:
+        begin_with(cluster, NAME="alpha", LISTEN=cluster.listen("alpha"), REPLACE="1")
+        assert "the option `replace`" in cluster.fails("create")
+        cluster.kill("alpha")
+        cluster.begin_waiting("alpha")
 
 
 def test_a_backup_sets_a_machine_up():

@@ -113,6 +113,21 @@ TEST(a_guest_with_other_code_never_takes_the_replica)
     stop_all(&dir);
 }
 
+TEST(a_server_returns_after_a_script_has_taken_the_directory_during_its_restart)
+{
+    struct directory dir = new_directory();
+    stop(&dir, start(&dir, "server", "a1", 0));
+    struct worker *script = start(&dir, "script", "a1", 0);
+    struct worker *server = start(&dir, "server", "b2", 0);
+    run_for(&dir, 100 * ZN_SECOND);
+    assert_true(script->facts.is_open);
+    stop(&dir, script);
+    assert_false(server->facts.is_open);
+    run_for(&dir, 10 * ZN_SECOND);
+    assert_true(server->facts.is_open);
+    stop_all(&dir);
+}
+
 TEST(the_latest_remaining_code_takes_the_replica_back)
 {
     struct directory dir = new_directory();

@@ -56,7 +56,7 @@ static void check_start(struct zn_opening_facts facts, struct zn_opening_plan pl
     enum zn_start expected = ZN_START_AS_ADDED;
     /* Each rule overrides the rules above it. */
     if (facts.life == ZN_LIFE_NOT_SET_UP)
-        expected = ZN_START_AS_FIRST;
+        expected = facts.is_networked ? ZN_START_ON_REQUEST : ZN_START_AS_FIRST;
     if (facts.is_requested || facts.life == ZN_LIFE_RESTORING)
         expected = ZN_START_NOW;
     if (facts.is_listed || facts.life == ZN_LIFE_APPLYING)
@@ -72,7 +72,7 @@ TEST(every_combination_of_facts_has_the_right_plan)
 {
     for (enum zn_life life = 0; life < ZN_LIVES_N; life++) {
         for (enum zn_log_data data = ZN_DATA_NONE; data <= ZN_DATA_LOST; data++) {
-            for (unsigned bits = 0; bits < 32; bits++) {
+            for (unsigned bits = 0; bits < 64; bits++) {
                 const struct zn_opening_facts facts = {
                     .life = life,
                     .data = data,
@@ -81,6 +81,7 @@ TEST(every_combination_of_facts_has_the_right_plan)
                     .has_role = bits & 4,
                     .is_listed = bits & 8,
                     .is_requested = bits & 16,
+                    .is_networked = bits & 32,
                 };
                 check_source(facts, zn_catalog_plan_opening(facts));
                 check_start(facts, zn_catalog_plan_opening(facts));
