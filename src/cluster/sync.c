@@ -568,7 +568,8 @@ static const char *meet_text(const json_t *addresses, size_t i)
     return text ? text : "";
 }
 
-static bool was_met(const struct round *round, const char *text)
+/* Returns the target that has answered at this address, or nullptr. */
+static const struct target *find_met(const struct round *round, const char *text)
 {
     for (size_t i = 0; i < round->n; i++) {
         struct zn_host_port dialled, given;
@@ -576,9 +577,9 @@ static bool was_met(const struct round *round, const char *text)
             zn_host_port_parse(round->exchanges[i].address, 0, &dialled) &&
             zn_host_port_parse(text, dialled.port, &given) && given.port == dialled.port &&
             strcmp(given.host, dialled.host) == 0)
-            return true;
+            return &round->targets[i];
     }
-    return false;
+    return nullptr;
 }
 
 void zn_sync_meet(struct zn_cluster *cluster, const json_t *addresses, struct zn_answer *answer)
@@ -603,8 +604,17 @@ void zn_sync_meet(struct zn_cluster *cluster, const json_t *addresses, struct zn
         finish_round(&round);
     }
     for (size_t i = 0; i < n && answer->verdict == ZN_VERDICT_DONE; i++) {
-        if (was_met(&round, meet_text(addresses, i)))
+        const struct target *met = find_met(&round, meet_text(addresses, i));
+        if (met && (is_authentic(met) || zn_json_is_set(met->answer, "is_notice")))
             continue;
+        if (met) { /* its address is not taken until the link to a former process has ended */
+            answer->verdict = ZN_VERDICT_WAITS;
+            zn_error_set(&answer->diag, ZMQNET_EUNKNOWN,
+                         "%s answers at %.200s, but this machine is still connected to another "
+                         "process of that name. If one of them is a clone, stop it",
+                         met->name, meet_text(addresses, i));
+            break;
+        }
         answer->verdict = ZN_VERDICT_BLOCKED;
         zn_error_set(&answer->diag, ZMQNET_ENOPEER,
                      "no other machine of this cluster answers at %.300s. Check the address and "

@@ -195,11 +195,13 @@ static void describe(const json_t *claim, char *text, size_t size)
 }
 
 /* Fails if the directory is open for another replica, or only for other services. A new release may
- * add a service, or leave one out. */
-static void check_claim(struct zn_election *election, const json_t *claim, const json_t *ours)
+ * add a service, or leave one out. A guest need not know the name of the machine. */
+static void check_claim(struct zn_election *election, const json_t *claim, const json_t *ours,
+                        bool is_guest)
 {
     const struct zn_candidate *self = &election->candidate;
-    const bool is_same_replica = strcmp(text_in(claim, "replica"), self->replica) == 0;
+    const bool is_same_replica =
+        strcmp(text_in(claim, "replica"), self->replica) == 0 || (is_guest && !self->replica[0]);
     const json_t *services = json_object_get(claim, "services");
     for (size_t i = 0; is_same_replica && i < json_array_size(services); i++)
         for (size_t k = 0; k < self->services.n; k++)
@@ -275,7 +277,7 @@ static void enter(struct zn_election *election, uint64_t now_us)
     const enum zn_worker_admission admission = admission_to(election, claim, now_us);
     const bool is_news = admission != election->admission;
     if (is_news && claim && ours && (has_owner || is_held(election, REPLICA)))
-        check_claim(election, claim, ours);
+        check_claim(election, claim, ours, admission != ZN_ADMITTED);
     if (admission == ZN_ADMITTED && election->error.code == 0) {
         /* A dedicated process does not take the directory away from the workers beside it. */
         if (has_owner && text_in(claim, "program")[0])

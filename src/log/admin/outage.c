@@ -110,8 +110,8 @@ static void advise_on_set_up(struct zn_findings *f, const struct census *c, cons
     ZN_ADVISE(f, "If %s had data, its disk may not be mounted: mount the disk, and restart %s.",
               name, name);
     if (f->is_managed)
-        ZN_ADVISE(f, "To join a cluster, run `zmqnet cluster join`. To restore a backup, run "
-                     "`zmqnet cluster recover BACKUP`.");
+        ZN_ADVISE(f, "To join a cluster, run `zmqnet cluster join`, after removing it there if it "
+                     "was a member. To restore a backup, run `zmqnet cluster recover BACKUP`.");
     else
         ZN_ADVISE(f, "A replica joins by itself if its peers have the data. To restore a backup, "
                      "start all replicas with the option `restore`, and continue as for a new "

@@ -18,6 +18,7 @@ struct worker {
 
 struct directory {
     char path[32];
+    const char *replica; /* the option `name` of the next worker, or null */
     uint64_t now_us;
     struct worker workers[4];
     size_t workers_n;
@@ -55,6 +56,7 @@ static struct worker *start(struct directory *dir, const char *program, const ch
                                      .loaded_ns = dir->now_us};
     struct zmqnet_diag diag;
     snprintf(candidate.dir, sizeof candidate.dir, "%s", dir->path);
+    snprintf(candidate.replica, sizeof candidate.replica, "%s", dir->replica ? dir->replica : "");
     snprintf(candidate.code, sizeof candidate.code, "%s", code);
     w->facts = (struct zn_worker_facts){
         .program = program, .is_ready = true, .name = "alpha", .schemas = "{}"};
@@ -125,6 +127,17 @@ TEST(a_server_returns_after_a_script_has_taken_the_directory_during_its_restart)
     assert_false(server->facts.is_open);
     run_for(&dir, 10 * ZN_SECOND);
     assert_true(server->facts.is_open);
+    stop_all(&dir);
+}
+
+TEST(a_guest_need_not_know_the_name_of_the_machine)
+{
+    struct directory dir = new_directory();
+    dir.replica = "alpha";
+    const struct worker *server = start(&dir, "server", "a1", 0);
+    dir.replica = nullptr;
+    const struct worker *script = start(&dir, "script", "a1", 0);
+    assert_true(server->facts.is_open && script->election.host.is_ready);
     stop_all(&dir);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* `zmqnet cluster`: the operations of zmqnet_cluster.h, for the running machine in --data. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -30,10 +31,12 @@ struct invocation {
 static int create(struct invocation *call)
 {
     int rc = zmqnet_cluster_create(call->o->data, call->timeout_ms, &call->diag);
-    TELL(call, "%s\n",
-         zn_creation_is_requested(call->o->data)
-             ? "the installation will be created as soon as all of its members are running"
-             : "this machine is set up, and any data that it had is unchanged");
+    char dir[PATH_MAX];
+    if (rc == 0 && zn_creation_is_requested(call->o->data) && realpath(call->o->data, dir))
+        TELL(call, "the installation will be created in %s, when all of its members are running\n",
+             dir);
+    else
+        TELL(call, "this machine is set up, and any data that it had is unchanged\n");
     return rc;
 }
 

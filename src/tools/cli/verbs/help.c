@@ -95,8 +95,10 @@ static const char *const notes[ZN_VERBS_N] = {
         "that is repeated later runs again. The keys of tasks are not affected. The setting\n"
         "stays until `off` restores the lifetime that the service declares.\n",
     [ZN_VERB_cluster] =
-        "\nEach operation acts on the running machine in --data:\n"
+        "\nEach operation acts on the machine in --data. Only `create` and `old-copies` work\n"
+        "while that machine is stopped:\n"
         "\n"
+        "  create           start a new installation; needed once, except on loopback\n"
         "  invite           print a token, with which one machine can join within an hour\n"
         "  join [TOKEN]     make this machine join the cluster that has made the token\n"
         "  remove NAME      take a machine out, whether it is running or dead\n"
@@ -104,7 +106,8 @@ static const char *const notes[ZN_VERBS_N] = {
         "  rotate           give this machine a new key\n"
         "  grant NAME FILE  give a client access, and write the one file that it needs\n"
         "  revoke NAME      end a client's access\n"
-        "  recover [PATH]   continue with this machine alone, or from the backups in PATH\n",
+        "  recover [PATH]   continue with this machine alone, or from the backups in PATH\n"
+        "  old-copies       list the data that was set aside; `delete all|PATH` deletes it\n",
     [ZN_VERB_bench] =
         "\nWithout --rate, a client sends its next message when it receives an answer. With\n"
         "--rate, messages are due on a fixed schedule, and latency is measured from the\n"
