@@ -165,7 +165,8 @@ int zn_service_check_directory(const char *dir, const struct zn_service_names *s
     for (size_t i = 0; i < services->n && !added; i++)
         if (!zn_catalog_find(&stored, services->at[i]))
             added = services->at[i];
-    if (!unopened || !added)
+    /* Without a manifest, the logs are damaged, or a crash has interrupted setting them aside. */
+    if (!unopened || !added || zn_fs_access(zn_path_in(dir, "log/" ZN_MANIFEST_NAME).text) != 0)
         return 0;
     return zn_error_set_for_path(
         diag, ZMQNET_ECONFIG, dir,

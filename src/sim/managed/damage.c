@@ -333,12 +333,16 @@ static void damage_without_backup(struct sim_host *host)
         return;
     }
     sim_managed_await_calm();
-    uint64_t intact = sim_ledger_floor(sim_fleet.log_id);
-    sim_managed_await_calls(host);
-    struct sim_inode *segment =
-        sim_disks_find_newest(&find(host, sim_path_of_data(0).text)->links)->inode;
-    uint64_t offset = segment->appended_offset;
-    sim_managed_await_calls(host);
+    const struct sim_links *files = &find(host, sim_path_of_data(0).text)->links;
+    struct sim_inode *segment;
+    uint64_t intact, offset;
+    do { /* a start need not read an earlier segment, because snapshots may cover it */
+        intact = sim_ledger_floor(sim_fleet.log_id);
+        sim_managed_await_calls(host);
+        segment = sim_disks_find_newest(files)->inode;
+        offset = segment->appended_offset;
+        sim_managed_await_calls(host);
+    } while (sim_disks_find_newest(files)->inode != segment || segment->appended_offset <= offset);
     sim_service_kill(host);
     sim_note(SIM_STORY, host->name, "has a corrupt record in the middle of its WAL");
     sim_file_write(segment, "garbage", strlen("garbage"), offset);

@@ -325,9 +325,12 @@ static void check_time(const struct watched *leader, uint64_t time_us)
         const struct zn_replica *voter = &roster->replicas[i];
         if (!zn_raft_is_voter(voter->member.role))
             continue;
-        const struct zn_range times_us =
-            plausible_times_us(leader->at->host->machine, sim_host_named(voter->name)->machine);
         int slot = zn_raft_find(r, voter->member.id);
+        /* A clone has the name of another host. */
+        const struct sim_host *host =
+            slot == ZN_RAFT_SELF ? leader->at->host : sim_host_named(voter->name);
+        const struct zn_range times_us =
+            plausible_times_us(leader->at->host->machine, host->machine);
         bool was_heard = slot == ZN_RAFT_SELF || r->tracker.peers[slot].progress.acked_round > 0;
         if (times_us.last >= time_us)
             reached |= zn_raft_bit(slot);
