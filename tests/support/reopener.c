@@ -130,7 +130,7 @@ static int open_service(zmqnet_service **service, struct zmqnet_diag *diag)
 {
     static char name[sizeof "reopener"];
     static struct zmqnet_function function;
-    strcpy(name, "reopener");
+    memcpy(name, "reopener", sizeof name);
     function = (struct zmqnet_function){.name = name};
     struct zmqnet_raft_options log = {.program = name, .execute = execute, .arg = (void *)service};
     if (has("machine"))
