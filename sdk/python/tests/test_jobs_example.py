@@ -334,7 +334,7 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
 
     def start(name, release):
         worker = mesh.spawn(
-            sys.executable, f"{release}.py", name, extra_env=ENVIRONMENT | {"no_proxy": "*"}
+            sys.executable, f"{release}/worker.py", name, extra_env=ENVIRONMENT | {"no_proxy": "*"}
         )
         workers[worker] = name, release
 
@@ -390,10 +390,12 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
 
     with Services(3) as mesh, Receiver() as receiver:
         workers, ids, url = {}, [], f"http://127.0.0.1:{receiver.server_port}/"
-        shutil.copy(EXAMPLE / "jobs.py", mesh.dir)
-        mesh.write("old", AUDITED.replace("RELEASE", "old"))
+        for release in "old", "new":
+            (mesh.dir / release).mkdir()
+            shutil.copy(EXAMPLE / "jobs.py", mesh.dir / release)
+        mesh.write("old/worker", AUDITED.replace("RELEASE", "old"))
         mesh.write(
-            "new",
+            "new/worker",
             AUDITED.replace("RELEASE", "new").replace(
                 "    ledger:", "    added: int = 0\n    ledger:"
             ),
