@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The name of the main script, by which the workers of a program know each other. */
-import { readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, resolve } from "node:path";
 import { isMainThread } from "node:worker_threads";
@@ -25,9 +25,9 @@ function findName() {
     // pm2 starts every program through a script of its own.
     if (basename(script).startsWith("ProcessContainer")) script = env.pm_exec_path ?? script;
     if (script === "-") return `interactive Node.js (${pid})`;
-    // `node .` names a directory, and each deploy may have another one.
-    if (statSync(script, { throwIfNoEntry: false })?.isDirectory())
-        script = createRequire(import.meta.url).resolve(resolve(script));
+    // `node .` names a directory, and each deploy may have another one. After a change of user, the
+    // script may be out of reach.
+    if (existsSync(`${script}/.`)) script = createRequire(`${resolve(script)}/`).resolve("./");
     return basename(script).replace(/\.[cm]?[jt]sx?$/, "");
 }
 

@@ -120,6 +120,7 @@ def test_calls_continue_when_the_network_goes_down(start):
 
 @pytest.mark.needs("containers")
 def test_the_directory_may_have_a_long_path(mesh, start, tool):
+    (mesh.dir / ("d" * 200)).mkdir()
     directory = str(mesh.dir / ("d" * 200) / ("e" * 200))
     first, second = (start(before=container(), data_dir=directory).ready() for _ in range(2))
     assert [add(first, "tea"), add(second, "rum")] == [1, 2]
