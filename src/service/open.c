@@ -525,7 +525,7 @@ static int run_host(struct service *service, int fd, struct zmqnet_diag *diag)
         case ZN_HOST_FAIL: service->has_told_of_unfit |= facts.error == 0; return diag->code;
         case ZN_HOST_OPEN:
         case ZN_HOST_RESIGN:
-        case ZN_HOST_RETRY: assert(!"a dedicated process has a replica or a failure"); break;
+        case ZN_HOST_RETRY: assert(false); break; /* a dedicated process has a replica, or fails */
         }
     }
 }

@@ -686,7 +686,7 @@ static int run(struct server *s, int signal_fd)
         case ZN_HOST_OPEN: open_node(s, host.uses_token); break;
         case ZN_HOST_FAIL: return facts.is_open ? stop(s) : zn_command_report(s->o, &s->problem);
         case ZN_HOST_RESIGN:
-        case ZN_HOST_RETRY: assert(!"a dedicated process neither resigns nor retries"); break;
+        case ZN_HOST_RETRY: assert(false); break; /* a dedicated process does neither */
         }
     }
 }

@@ -116,7 +116,7 @@ static int move_log(void) { return zn_aside_move(dir, "log", COPY); }
 ASIDE(a_move_is_finished_after_a_crash_or_an_error_in_any_call)
 {
     for (int run = 0; run < 2 * LAYOUTS_N; run++) {
-        const enum layout layout = run / 2;
+        const enum layout layout = (enum layout)(run / 2);
         const char *copy = layout == LINK ? "disk/" COPY : COPY;
         bool was_cut = true;
         for (int n = 0; was_cut; n++) {
