@@ -156,7 +156,8 @@ struct zmqnet_service_options {
     size_t size; /* 0, or sizeof this struct */
     /* The peers file (ZMQNET_PEERS, or else PEERS_PATH). If the replica has a name, the default is
      * ./peers.json, provided that this file exists. Without a peers file, the service is a machine
-     * of a managed cluster. It creates a cluster of one, unless `join` is set. */
+     * of a managed cluster. Without data or `join`, it creates a cluster of one if it listens only
+     * on loopback, and otherwise waits to be set up. */
     const char *peers;
     /* The options of the node, or NULL. These members have defaults:
      * name       ZMQNET_NAME.

@@ -312,7 +312,7 @@ int zn_machine_check_without_token(const char *dir, const char *absence, struct 
     return zn_error_set_for_path(diag, ZMQNET_ECONFIG, dir,
                                  " has no data, and %s. To join a cluster, put a token from "
                                  "`zmqnet cluster invite` into ZMQNET_JOIN, or into the file in "
-                                 "ZMQNET_JOIN_FILE. To start a new cluster, set "
-                                 "ZMQNET_CREATE=1",
+                                 "ZMQNET_JOIN_FILE. To start a new cluster, run "
+                                 "`zmqnet cluster create` first",
                                  absence);
 }

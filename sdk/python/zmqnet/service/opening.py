@@ -111,7 +111,8 @@ def open[S](
                        needs it to invite other machines.
     join               A token from Cluster.invite(), with which this machine joins that cluster. It
                        is ignored once the machine has joined. Without a token, a new machine
-                       creates a cluster of one. With an empty token, it refuses to start.
+                       creates a cluster of one if it listens only on loopback, and otherwise waits
+                       to be set up. With an empty token, it refuses to start.
     set_aside          If True, the machine joins even if it has data. See Cluster.join().
     backups            A BackupSchedule, for regular backups. By default there are none.
     records_bytes_max  The size limit of the state. The default is a fifth of the memory.
