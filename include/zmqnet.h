@@ -1330,7 +1330,29 @@ struct zmqnet_raft_status {
     /* The replica has no data, has found none at its peers, and must not start the log by itself.
      * It refuses calls with ZMQNET_ECLUSTER. See `create` in struct zmqnet_raft_options. */
     bool awaits_set_up;
+
+    /* How the replica has classified itself. The health report is based on these three fields. */
+    uint32_t can; /* what the replica can do: bits of enum zmqnet_can */
+    /* An opaque set of the causes that hinder the replica, or 0. What the program or a fatal event
+     * has reported is missing in zmqnet_raft_status_get(). See zmqnet_condition_name(). */
+    uint64_t condition;
+    uint32_t condition_s; /* how long that has lasted. Always 0 in zmqnet_raft_status_get() */
 };
+
+/* What a replica can do in a log. Its role may prevent what its condition would allow. */
+enum zmqnet_can {
+    ZMQNET_CAN_VOTE = 1,    /* it counts towards a majority */
+    ZMQNET_CAN_STORE = 2,   /* its disk works, and has room for new entries */
+    ZMQNET_CAN_APPLY = 4,   /* it has a sound state, and keeps up with a leader */
+    ZMQNET_CAN_EXECUTE = 8, /* its state and its release would let it execute writes as leader */
+    ZMQNET_CAN_SERVE = 16   /* it is ready */
+};
+
+/* Get the name of the main cause in `condition` or `cluster_condition` of a status, such as
+ * "no_leader". Later versions may add names.
+ * Returns a static string: "fit" for 0, and "?" if only a later version knows the causes.
+ * Any thread. Does not block. */
+ZMQNET_API const char *zmqnet_condition_name(uint64_t condition);
 
 /* Get the i-th member from the status of a log.
  * Returns a pointer that the status owns, or NULL if `i` is not below members_n.
@@ -1426,6 +1448,9 @@ typedef struct zmqnet_status {
      * zmqnet_problem_code (zmqnet_health.h) and its details, or 0 and "". */
     uint32_t cluster_problem_code;
     const char *cluster_problem;
+    /* The cause of that problem and its duration, as `condition` in the status of a log. */
+    uint64_t cluster_condition;
+    uint32_t cluster_condition_s;
 } zmqnet_status;
 
 /* Get the i-th peer, counter, report, log or step of a status.

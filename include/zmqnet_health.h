@@ -92,6 +92,7 @@ enum zmqnet_verdict {
     /* Releases, work and keys. A deploy may be the remedy, so these do not block a deploy. */     \
     X(MIGRATION_FAILED, 51, "migration_failed", DEGRADED)                                          \
     X(RELEASE_REFUSED, 52, "release_refused", DEGRADED)                                            \
+    X(UPGRADE_PENDING, 43, "upgrade_pending", DEGRADED)                                            \
     X(WORK_FAILING, 45, "work_failing", DEGRADED)                                                  \
     X(WORK_PAUSED, 48, "work_paused", DEGRADED)                                                    \
     X(KEYS_FULL, 57, "keys_full", DEGRADED)                                                        \
@@ -106,7 +107,6 @@ enum zmqnet_verdict {
     /* These may be intended. */                                                                   \
     X(NO_FAILOVER, 55, "no_failover", HEALTHY)                                                     \
     X(PEERS_FILE_DIFFERS, 42, "peers_file_differs", HEALTHY)                                       \
-    X(UPGRADE_PENDING, 43, "upgrade_pending", HEALTHY)                                             \
     X(WORK_WAITING, 47, "work_waiting", HEALTHY)
 
 enum zmqnet_problem_code {
@@ -115,11 +115,81 @@ enum zmqnet_problem_code {
 #undef ZMQNET_PROBLEM_ENUM
 };
 
-/* Get the text of a verdict, or of the code of a problem.
+/* The actions of remedies, as X(name, value, text). The value and the text of an action never
+ * change, and later versions may add actions. "The machine" is the `machine` of the problem.
+ * NONE              only as a fallback: there is none
+ * WAIT              do nothing, because the problem ends by itself
+ * FIX_CAUSES        perform the actions of the other problems in the report
+ * INSPECT           read the remedy, because a person must find the cause or decide
+ * START             start the machine's program, with its data directory
+ * RESTART           stop the machine's program, and start it again
+ * STOP              stop the machine's program
+ * STOP_CLONE        stop the clone that the remedy names, and delete its data directory
+ * OPEN_LOG          restart the machine with a program that opens all logs or services
+ * UPGRADE           restart the machine with the newest release
+ * CORRECT_RELEASE   restart the machine with a corrected or the previous release
+ * REPLACE           give up the machine's data. In a managed cluster, remove the machine, and
+ *                   join an empty one. Otherwise start it with an empty data directory
+ * JOIN              join the machine to the cluster with a new token
+ * MEET              tell a machine the present addresses of the other machines
+ * SET_UP            create an installation at the machine, or join or restore one
+ * RECOVER           continue with the data that the remaining machines have
+ * RESTORE           return to the latest backup
+ * CHOOSE_DATA       choose which side has the right data, and replace the other side
+ * RELOAD            copy the correct peers file to all machines, and reload it
+ * REPAIR_NETWORK    repair the network between the machine and the others
+ * REPAIR_DISK       repair or mount the machine's disk
+ * FREE_SPACE        make room on the machine's disk, or on the disks that the remedy names
+ * CREATE_DIRECTORY  create the deleted directory again, while the machine keeps running
+ * CORRECT_CLOCK     correct the system clock of the machine, or of all machines
+ * RESET_CLOCK       check the system clocks, and then reset the clock of the service
+ * RETRY_WORK        remove the cause of the failures, and retry the timers and tasks
+ * RESUME_WORK       end the pause of the timers and tasks
+ * REPEAT_IMPORT     run the import again, unless it is still running
+ * ADD_MACHINE       join another machine */
+#define ZMQNET_ACTIONS(X)                                                                          \
+    X(NONE, 0, "none")                                                                             \
+    X(WAIT, 1, "wait")                                                                             \
+    X(FIX_CAUSES, 2, "fix_causes")                                                                 \
+    X(INSPECT, 3, "inspect")                                                                       \
+    X(START, 4, "start")                                                                           \
+    X(RESTART, 5, "restart")                                                                       \
+    X(STOP, 6, "stop")                                                                             \
+    X(STOP_CLONE, 7, "stop_clone")                                                                 \
+    X(OPEN_LOG, 8, "open_log")                                                                     \
+    X(UPGRADE, 9, "upgrade")                                                                       \
+    X(CORRECT_RELEASE, 10, "correct_release")                                                      \
+    X(REPLACE, 11, "replace")                                                                      \
+    X(JOIN, 12, "join")                                                                            \
+    X(MEET, 13, "meet")                                                                            \
+    X(SET_UP, 14, "set_up")                                                                        \
+    X(RECOVER, 15, "recover")                                                                      \
+    X(RESTORE, 16, "restore")                                                                      \
+    X(CHOOSE_DATA, 17, "choose_data")                                                              \
+    X(RELOAD, 18, "reload")                                                                        \
+    X(REPAIR_NETWORK, 19, "repair_network")                                                        \
+    X(REPAIR_DISK, 20, "repair_disk")                                                              \
+    X(FREE_SPACE, 21, "free_space")                                                                \
+    X(CREATE_DIRECTORY, 22, "create_directory")                                                    \
+    X(CORRECT_CLOCK, 23, "correct_clock")                                                          \
+    X(RESET_CLOCK, 24, "reset_clock")                                                              \
+    X(RETRY_WORK, 25, "retry_work")                                                                \
+    X(RESUME_WORK, 26, "resume_work")                                                              \
+    X(REPEAT_IMPORT, 27, "repeat_import")                                                          \
+    X(ADD_MACHINE, 28, "add_machine")
+
+enum zmqnet_action {
+#define ZMQNET_ACTION_ENUM(name, value, text) ZMQNET_ACTION_##name = value,
+    ZMQNET_ACTIONS(ZMQNET_ACTION_ENUM)
+#undef ZMQNET_ACTION_ENUM
+};
+
+/* Get the text of a verdict, of the code of a problem, or of an action.
  * Returns a static string, which is "?" for an unknown value.
  * Any thread. Does not block. */
 ZMQNET_API const char *zmqnet_verdict_name(enum zmqnet_verdict verdict);
 ZMQNET_API const char *zmqnet_problem_name(enum zmqnet_problem_code code);
+ZMQNET_API const char *zmqnet_action_name(enum zmqnet_action action);
 
 /* One problem. Strings are never NULL, and are one line of UTF-8 without control characters. The
  * wording of `text` and `remedy` may change in any version, so a program must act on `code`. */
@@ -128,12 +198,18 @@ struct zmqnet_problem {
     const char *machine; /* the machine that has the problem, or "" if it is not about one */
     const char *log;     /* the log that has the problem, or "" if it is not about one log */
     /* The problem will not end unless somebody acts. A problem that usually ends by itself, such as
-     * an election or the restart of a machine, needs a person once it has lasted for 30 s. */
+     * an election or the restart of a machine, needs a person once it has lasted for 30 s.
+     * An upgrade that has reached only some machines needs a person after 5 minutes. */
     bool needs_person;
-    /* A sentence for the users of a product. It mentions neither zmqnet nor its commands. */
+    /* A sentence for the users of a product. It names no command, option, entry or directory. */
     const char *text;
     /* For the operator: the technical details, and what to do. It may name commands of zmqnet. */
     const char *remedy;
+    /* The remedy as data. Perform the action once the problem needs a person. */
+    enum zmqnet_action action;
+    /* What to do instead, but only if a machine or a disk that the action needs is lost for good.
+     * A fallback may lose data. */
+    enum zmqnet_action fallback;
 };
 
 /* One machine of the installation. */

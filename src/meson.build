@@ -28,7 +28,7 @@ layer_table = [
   ['records',        ['base'],                                     [xxhash_dep]],
   ['disk/files',     ['os', 'raft'],                               [xxhash_dep]],
   ['disk/driver',    ['disk/files'],                               [threads_dep]],
-  ['log/protocols',  ['mesh/peers', 'raft'],                       [xxhash_dep]],
+  ['log/protocols',  ['mesh/peers', 'mesh/wire', 'raft'],          [xxhash_dep]],
   ['log/actor',      ['log/protocols', 'disk/driver', 'mesh/api'], [threads_dep]],
   ['log/calls',      ['log/actor', 'records'],                     [threads_dep, xxhash_dep]],
   ['log/apply',      ['log/calls'],                                [threads_dep, xxhash_dep]],
@@ -37,9 +37,9 @@ layer_table = [
   ['log/host',       ['log/group', 'log/backup'],                  [threads_dep]],
   ['log/api',        ['log/host'],                                 [threads_dep]],
   ['log/admin',      ['log/api'],                                  [threads_dep]],
-  ['cluster/core',   ['mesh/peers'],                               [jansson_dep, sodium_dep]],
+  ['cluster/core',   ['mesh/peers', 'mesh/wire'],                  [jansson_dep, sodium_dep]],
   ['cluster',        ['log/admin', 'cluster/core'],                [jansson_dep, threads_dep]],
-  ['service/core',   ['records'],                                  [jansson_dep, sodium_dep]],
+  ['service/core',   ['records', 'mesh/wire'],                     [jansson_dep, sodium_dep]],
   ['service',        ['cluster', 'service/core'],                  [jansson_dep, threads_dep]],
 ]
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
@@ -145,7 +145,7 @@ text_lib = static_library('text',
   'tools/text/receipt.c',
   'tools/text/status.c',
   'tools/text/text.c',
-  link_with: layers['os'],
+  link_with: [layers['os'], layers['mesh/wire']],
   dependencies: sodium_dep,
   kwargs: hidden)
 

@@ -607,6 +607,12 @@ export interface LogStatus {
     crashSuspect: string;
     /** The replica has no data, and refuses calls until somebody creates, joins or restores. */
     awaitsSetUp: boolean;
+    /** What the replica can do, as a sum: 1 vote, 2 store, 4 apply, 8 execute and 16 serve. */
+    can: number;
+    /** The main cause that hinders the replica, such as "no_leader", or "fit". */
+    condition: string;
+    /** How long the condition has lasted. */
+    conditionS: number;
     // END GENERATED
     /** A description of `change`, which is itself a name such as "COMPLETE". */
     changeText: string;
@@ -657,6 +663,10 @@ export interface Problem {
     text: string;
     /** For the operator: the technical details, and what to do. */
     remedy: string;
+    /** The remedy as a name, such as "start". docs/guides/health.md lists the names. */
+    action: string;
+    /** The action if a machine or a disk is lost for good, or "none". */
+    fallback: string;
 }
 
 /** A replica of the peers file, as a health report shows it. */

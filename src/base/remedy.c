@@ -56,11 +56,39 @@ static const char *const remedies[] = {
         "managed cluster, grant a new one",
 };
 
-const char *zn_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX])
+/* A managed cluster has no peers file to correct, and no key to install. */
+#define MOVED "if %s has a new address, pass that address to `zmqnet cluster meet`"
+#define MISSED_CHANGE                                                                              \
+    "wait until %s has heard of the latest change of the cluster. If its address has changed, "    \
+    "pass the new address to `zmqnet cluster meet`"
+
+static const char *const managed_remedies[sizeof remedies / sizeof *remedies] = {
+    [ZMQNET_CAUSE_UNRESOLVED] = "check the DNS name of %s. If it has a new address, pass that "
+                                "address to `zmqnet cluster meet`",
+    [ZMQNET_CAUSE_NAME] = MOVED,
+    [ZMQNET_CAUSE_OURSELVES] = MOVED,
+    [ZMQNET_CAUSE_MESH] = MOVED,
+    [ZMQNET_CAUSE_SECURITY] = MOVED,
+    [ZMQNET_CAUSE_ITS_KEY] = MOVED,
+    [ZMQNET_CAUSE_ONE_WAY] = "allow connections from %s to the sender",
+    [ZMQNET_CAUSE_REJECTED] = "check that %s accepts messages of this size, and has free memory",
+    [ZMQNET_CAUSE_REMOVED] = "use another machine, because %s has been removed",
+    [ZMQNET_CAUSE_UNLISTED] = MISSED_CHANGE,
+    [ZMQNET_CAUSE_NO_RIGHT] = "grant the client a file with the required right: \"read\" to query, "
+                              "\"send\" to send or append, or \"operate\" for the rest",
+    [ZMQNET_CAUSE_OUR_KEY] = "if %s has missed a change of the cluster, wait for it. Otherwise the "
+                             "sender was revoked or removed, so grant it a new file, or join it "
+                             "with a new token",
+};
+
+const char *zn_remedy(const char *name, enum zmqnet_cause cause, bool is_managed,
+                      char out[ZN_REMEDY_MAX])
 {
     out[0] = '\0';
-    if ((size_t)cause < sizeof remedies / sizeof *remedies && remedies[cause] != NULL)
-        snprintf(out, ZN_REMEDY_MAX, remedies[cause], name);
+    if ((size_t)cause >= sizeof remedies / sizeof *remedies || remedies[cause] == NULL)
+        return out;
+    const bool differs = is_managed && managed_remedies[cause] != NULL;
+    snprintf(out, ZN_REMEDY_MAX, differs ? managed_remedies[cause] : remedies[cause], name);
     return out;
 }
 

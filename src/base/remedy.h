@@ -17,8 +17,10 @@
 /* Advice about a replica that cannot be reached for this cause, or "" if there is none. The advice
  * must suit any program that runs a replica, and not only `zmqnet serve`. The result of the macro
  * lives until the end of the enclosing block. */
-#define ZN_REMEDY(name, cause) zn_remedy(name, cause, (char[ZN_REMEDY_MAX]){0})
-const char *zn_remedy(const char *name, enum zmqnet_cause cause, char out[ZN_REMEDY_MAX]);
+#define ZN_REMEDY(name, cause, is_managed)                                                         \
+    zn_remedy(name, cause, is_managed, (char[ZN_REMEDY_MAX]){0})
+const char *zn_remedy(const char *name, enum zmqnet_cause cause, bool is_managed,
+                      char out[ZN_REMEDY_MAX]);
 
 /* ---- suggested commands ---- */
 

@@ -101,8 +101,21 @@ void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const c
 
 /* ---- what the program sees ---- */
 
-static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *text, size_t size)
+/* Returns the errno with which the disk of the system log fails, or 0. */
+static int system_log_error(const struct zn_cluster *cluster)
 {
+    struct zmqnet_raft_status log = {};
+    if (cluster->system_log)
+        zmqnet_raft_status_get(cluster->system_log, &log, sizeof log);
+    constexpr uint64_t OF_DISK =
+        ZN_BECAUSE(DIRECTORY_REMOVED) | ZN_BECAUSE(DISK_OVERFLOWED) | ZN_BECAUSE(DISK_FAILED);
+    return log.condition & OF_DISK ? (int)log.disk_error : 0;
+}
+
+/* The machine classifies itself. `text` receives the remedy. */
+static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *text, size_t size)
+{
+    const int log_error = system_log_error(cluster);
     const struct zn_machine_state *state = &cluster->state;
     const enum zn_life life = cluster->life;
     struct zmqnet_diag obstacle;
@@ -111,8 +124,13 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                  "It keeps its data, and serves nothing. To use it again, create a token at a "
                  "machine of the cluster (zmqnet cluster invite), and join with that token "
                  "(zmqnet cluster join)");
-        return state->standing == ZN_REMOVED ? ZMQNET_PROBLEM_MACHINE_REMOVED
-                                             : ZMQNET_PROBLEM_SUPERSEDED;
+        return state->standing == ZN_REMOVED ? ZN_CONDITION_REMOVED : ZN_CONDITION_SUPERSEDED;
+    }
+    if (cluster->store_error == ENOENT || log_error == ENOENT) {
+        snprintf(text, size,
+                 "Its directory was removed. Keep the machine running, and create an empty "
+                 "directory at the same path. The machine then writes its files again");
+        return ZN_CONDITION_MACHINE_DIRECTORY_REMOVED;
     }
     if (cluster->store_error != 0) {
         snprintf(text, size,
@@ -120,23 +138,24 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                  " (%s), so it follows no change of the cluster. Repair or enlarge the disk. The "
                  "machine retries by itself",
                  strerror(cluster->store_error));
-        return ZMQNET_PROBLEM_DISK_FAILED;
+        return ZN_CONDITION_MACHINE_FILE_FAILED;
     }
     if (cluster->join_obstacle.code != 0) {
         snprintf(text, size, "The machine keeps trying, but %.470s", cluster->join_obstacle.text);
-        return ZMQNET_PROBLEM_NOT_SERVING;
+        return ZN_CONDITION_JOIN_BLOCKED;
+    }
+    if (life == ZN_LIFE_SWITCH_DUE || life == ZN_LIFE_ENDED) {
+        snprintf(text, size, "Its program must close the service, and open it again");
+        return ZN_CONDITION_MUST_REOPEN;
     }
     if (!zn_life_traits(life)->takes_calls) {
-        snprintf(text, size, "%s",
-                 life == ZN_LIFE_SWITCH_DUE || life == ZN_LIFE_ENDED
-                     ? "Its program must close the service, and open it again"
-                     : "Wait until the join or the recovery has ended");
-        return ZMQNET_PROBLEM_NOT_SERVING;
+        snprintf(text, size, "Wait until the join or the recovery has ended");
+        return ZN_CONDITION_JOINING;
     }
     if (life == ZN_LIFE_RESTORING && is_running(cluster) &&
         zn_catalog_check(&state->catalog, ZN_OPERATION_EDIT, &obstacle) != 0) {
         snprintf(text, size, "%.500s", obstacle.text);
-        return ZMQNET_PROBLEM_CHANGE_BLOCKED;
+        return ZN_CONDITION_RESTORE_BLOCKED;
     }
     if (cluster->sibling[0]) {
         snprintf(text, size,
@@ -144,24 +163,32 @@ static enum zmqnet_problem_code find_problem(struct zn_cluster *cluster, char *t
                  "keep. Shrink the other side to one machine. Then let all of its machines join "
                  "the side that you keep, and set their data aside",
                  cluster->sibling);
-        return ZMQNET_PROBLEM_SPLIT_CLUSTER;
+        return ZN_CONDITION_SPLIT;
     }
     if (cluster->clone.name[0]) {
         snprintf(text, size,
                  "A clone of %s at %.200s has recovered, and serves other data. The cluster "
                  "ignores that recovery. Stop the clone, and delete its data directory",
                  cluster->clone.name, cluster->clone.address);
-        return ZMQNET_PROBLEM_SPLIT_CLUSTER;
+        return ZN_CONDITION_CLONED;
+    }
+    if (log_error != 0) {
+        snprintf(text, size,
+                 "It cannot write the subdirectory " ZN_MACHINE_SYSTEM_LOG
+                 " (%s), so it does not vote on changes of the cluster. Repair or enlarge the "
+                 "disk. The machine retries by itself",
+                 strerror(log_error));
+        return ZN_CONDITION_SYSTEM_LOG_FAILED;
     }
     if (cluster->leaderless_since_us != 0 &&
         zn_clock_us() >= cluster->leaderless_since_us + LEADERLESS_US) {
         snprintf(text, size,
                  "Most machines are running, but they cannot agree on changes of the cluster. "
                  "Start the other machines. If that does not help, run: zmqnet cluster recover");
-        return ZMQNET_PROBLEM_CHANGE_BLOCKED;
+        return ZN_CONDITION_SYSTEM_LOG_LEADERLESS;
     }
     text[0] = '\0';
-    return 0;
+    return ZN_CONDITION_NONE;
 }
 
 void zn_cluster_publish(struct zn_cluster *cluster)
@@ -169,7 +196,11 @@ void zn_cluster_publish(struct zn_cluster *cluster)
     struct zn_cluster_shared *shared = &cluster->shared;
     const enum zmqnet_cluster_state shown = zn_life_traits(cluster->life)->shown;
     zn_mutex_lock(&shared->lock);
-    shared->problem_code = find_problem(cluster, shared->problem, sizeof shared->problem);
+    const enum zn_condition_cause cause =
+        find_problem(cluster, shared->problem, sizeof shared->problem);
+    if (cause != shared->cause || shared->cause_since_us == 0)
+        shared->cause_since_us = zn_clock_us();
+    shared->cause = cause;
     if (shown != ZMQNET_CLUSTER_UNMANAGED)
         shared->state = shown;
     zn_mutex_unlock(&shared->lock);

@@ -77,8 +77,9 @@ struct zn_cluster_shared {
     struct zmqnet_diag system_log_failure; /* code 0: none */
 
     enum zmqnet_cluster_state state;
-    struct zmqnet_diag end; /* why the program must close the node; code 0: it need not */
-    enum zmqnet_problem_code problem_code;
+    struct zmqnet_diag end;        /* why the program must close the node; code 0: it need not */
+    enum zn_condition_cause cause; /* of `problem`, or NONE */
+    uint64_t cause_since_us;       /* 0 until the thread has published a cause */
     char problem[512];
 };
 

@@ -157,14 +157,15 @@ static bool is_one_of(const char *word, const char *const *words)
     return false;
 }
 
-/* Returns why the machine's release will not become ready by waiting, or NULL. */
-static const char *find_unfit_release(struct zn_cluster *cluster)
+/* Returns why waiting will not let the machine's release execute, or NULL. An outdated release may
+ * be ready, and is reported only when nothing else is left to wait for. */
+static const char *find_unfit_release(struct zn_cluster *cluster, bool is_ready)
 {
-    static const char *const unfit[] = {"failed", "refused", "outdated", NULL};
+    const uint64_t unfit = zn_condition_causes_of(ZN_CLASS_MISFIT) | ZN_BECAUSE(STOPPED_OUTDATED);
     const zmqnet_status *status = zn_node_own_status(cluster->node);
     for (const struct zmqnet_raft_status *log = status->logs; log < status->logs + status->logs_n;
          log++)
-        if (!log->ready && is_one_of(log->standing, unfit))
+        if ((log->condition & unfit) && (is_ready || !log->ready))
             return log->standing_reason;
     return NULL;
 }
@@ -201,7 +202,7 @@ static bool serve_local(struct zn_cluster *cluster, const struct zn_manager_mess
                                       "grant",  "revoke", "recover", "create", NULL};
     if (strcmp(op, "wait") == 0) {
         const char *why = find_unreadiness(cluster);
-        const char *unfit = why && why != STILL_CHANGING ? find_unfit_release(cluster) : NULL;
+        const char *unfit = why != STILL_CHANGING ? find_unfit_release(cluster, !why) : NULL;
         if (unfit)
             conclude(cluster, m, ZN_VERDICT_REFUSED, ZMQNET_ECONFIG, unfit);
         else
@@ -314,7 +315,16 @@ void zn_cluster_describe(void *arg, zmqnet_status *status)
 {
     struct zn_cluster *cluster = arg;
     zn_mutex_lock(&cluster->shared.lock);
-    status->cluster_problem_code = cluster->shared.problem_code;
+    const struct zn_cluster_shared *shared = &cluster->shared;
+    if (shared->cause_since_us != 0 && shared->cause != ZN_CONDITION_NONE) {
+        const struct zn_condition_row *row = zn_condition_row(shared->cause);
+        /* For itself, a machine that is changing does not serve. */
+        status->cluster_problem_code =
+            row->code == ZMQNET_PROBLEM_CHANGING ? ZMQNET_PROBLEM_NOT_SERVING : row->code;
+        status->cluster_condition = UINT64_C(1) << shared->cause;
+        status->cluster_condition_s =
+            (uint32_t)((zn_clock_us() - shared->cause_since_us) / ZN_SECOND);
+    }
     status->cluster_problem = cluster->shown.problem;
     stpcpy(cluster->shown.problem, cluster->shared.problem);
     zn_mutex_unlock(&cluster->shared.lock);

@@ -457,6 +457,7 @@ bool zn_rollout_driver_turn(struct zn_rollout_driver *driver,
     *state = (struct zn_extension_state){
         .preference = rollout->preference,
         .is_ready = report.is_ready,
+        .causes = zn_standing_causes(report.standing),
         .executing_term = executes ? rollout->facts.term : 0,
     };
     bool has_attempt = rollout->attempt.term != 0;

@@ -32,6 +32,7 @@ static const char *some_text(struct fuzz_in *in)
 #define DRAW_ERRNO DRAW_NUMBER
 #define DRAW_CHANGE(field) field = fuzz_u8(in)
 #define DRAW_ROLE DRAW_CHANGE
+#define DRAW_CONDITION(field) field = fuzz_u8(in) % 2 ? UINT64_C(1) << fuzz_u8(in) % 64 : 0
 #define DRAW_NAME(field) field = some_text(in)
 #define DRAW_NAMES DRAW_NAME
 #define DRAW_LONG_TEXT DRAW_NAME

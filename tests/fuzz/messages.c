@@ -54,6 +54,7 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
 #define SAME_BOOL SAME_NUMBER
 #define SAME_ERRNO SAME_NUMBER
 #define SAME_CHANGE SAME_NUMBER
+#define SAME_CONDITION SAME_NUMBER
 #define SAME_ROLE SAME_NUMBER
 #define SAME_NAME(member) same_text(a->member, b->member)
 #define SAME_NAMES SAME_NAME
@@ -91,6 +92,8 @@ static void same_status(const zmqnet_status *a, const zmqnet_status *b)
     assert(a->peers_hash == b->peers_hash && a->keys_hash == b->keys_hash);
     same_text(a->unlisted, b->unlisted);
     assert(a->cluster_problem_code == b->cluster_problem_code);
+    assert(a->cluster_condition == b->cluster_condition);
+    assert(a->cluster_condition_s == b->cluster_condition_s);
     same_text(a->cluster_problem, b->cluster_problem);
     assert(a->peers_n == b->peers_n && a->counters_n == b->counters_n);
     for (size_t i = 0; i < a->peers_n; i++)

@@ -18,6 +18,7 @@ TYPES = {
     "BOOL": ("bool", "bool", "bool", "boolean"),
     "ERRNO": ("uint32_t", "uint32", "int", "number"),
     "CHANGE": ("enum zmqnet_change", "uint32", "str", "string"),
+    "CONDITION": ("uint64_t", "uint64", "str", "string"),
     "ROLE": ("enum zmqnet_role", "uint32", "str", "Role"),
     "NAME": ("const char", "string", "str", "string"),
     "NAMES": ("const char", "string", "str", "string"),

@@ -196,7 +196,10 @@ void core_rollout_close(struct core_rollout *rollout)
 napi_value core_report(napi_env env, const struct zn_rollout_report *report)
 {
     napi_value value = js_object(env);
-    js_set(env, value, "standing", js_text(env, zn_standing_name(report->standing)));
+    js_set(env, value, "standing", js_number(env, report->standing));
+    js_set(env, value, "executes", js_bool(env, report->standing == ZN_STANDING_EXECUTING));
+    js_set(env, value, "hasFailed", js_bool(env, report->standing == ZN_STANDING_FAILED));
+    js_set(env, value, "isMisfit", js_bool(env, zn_standing_is_misfit(report->standing)));
     js_set(env, value, "dataVersion", js_number(env, report->data_version));
     js_set(env, value, "isReady", js_bool(env, report->is_ready));
     js_set(env, value, "isFatal", js_bool(env, report->is_fatal));

@@ -377,6 +377,7 @@ static void set_camel_case(napi_env env, napi_value object, const char *member, 
 #define FROM_LONG_TEXT FROM_NAME
 #define FROM_CHANGE(value) js_text(env, change_name((int)(value)))
 #define FROM_ROLE(value) js_text(env, zmqnet_role_name(value))
+#define FROM_CONDITION(value) js_text(env, zmqnet_condition_name(value))
 #define FROM_MEMBERS(value) js_members(env, from)
 #define FROM_FUNCTIONS(value) js_functions(env, from)
 
@@ -495,6 +496,8 @@ static napi_value js_problem(napi_env env, const struct zmqnet_problem *problem)
     js_set(env, o, "needsPerson", js_bool(env, problem->needs_person));
     js_set(env, o, "text", js_text(env, problem->text));
     js_set(env, o, "remedy", js_text(env, problem->remedy));
+    js_set(env, o, "action", js_text(env, zmqnet_action_name(problem->action)));
+    js_set(env, o, "fallback", js_text(env, zmqnet_action_name(problem->fallback)));
     return o;
 }
 

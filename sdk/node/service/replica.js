@@ -19,10 +19,9 @@ export const ASK_MS = 1000;
 const REVIEW_MS = 1000; // between two reads of the schema, while an import is running
 export const STARTING = "the service is starting";
 const JOINING = "this machine is joining its cluster";
-const PROBLEM_PROGRAM = 27; // ZMQNET_PROBLEM_PROGRAM
-const PROBLEM_QUERY_SUSPENDED = 28; // ZMQNET_PROBLEM_QUERY_SUSPENDED
-/* The standings in which waiting does not help a release: src/service/core/rollout.h. */
-const HINDERED = ["failed", "outdated", "refused"];
+/* The kinds of addon_set_problem(). */
+const PROBLEM_IMPORTING = 1;
+const PROBLEM_QUERY_SUSPENDED = 2;
 
 function transactionsOf(executor, release, runner, { definition, isPaused, recordsBytesMax }) {
     const inStore = (run) => (request, native, log) => {
@@ -237,8 +236,8 @@ class RunningService {
     }
 
     get obstacle() {
-        const { standing, why } = this.#report;
-        return HINDERED.includes(standing) ? errorOf(STATUS.ECONFIG, why) : undefined;
+        const { isMisfit, why } = this.#report;
+        return isMisfit ? errorOf(STATUS.ECONFIG, why) : undefined;
     }
 
     /* As RunningReplica.tend(). */
@@ -274,7 +273,7 @@ class RunningService {
     /* A log has room for one problem of its program, so this chooses the most important one. */
     #reportProblem() {
         const [text, code] = [
-            [this.schema?.import && IMPORTING, PROBLEM_PROGRAM],
+            [this.schema?.import && IMPORTING, PROBLEM_IMPORTING],
             [this.#executor.quarantine?.problem, PROBLEM_QUERY_SUSPENDED],
         ].find(([text]) => text) ?? [""];
         this.#replica.setProblem(text.replaceAll("\0", ""), this.name, code);

@@ -66,9 +66,9 @@ export class Sandbox {
         this.#executor.importsOlder = true;
         const release = new Release(definition, onFailure, { id, via });
         this.#core = world.join(definition.functions, this.#executor, release);
-        const { standing, why } = this.#core.deploy();
-        if (standing === "failed") throw failed(why, this.#lastError);
-        if (standing !== "executing") throw errorOf(STATUS.ECONFIG, why);
+        const { executes, hasFailed, why } = this.#core.deploy();
+        if (hasFailed) throw failed(why, this.#lastError);
+        if (!executes) throw errorOf(STATUS.ECONFIG, why);
     }
 
     handle(key = undefined) {

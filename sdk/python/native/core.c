@@ -102,9 +102,11 @@ static bool read_outcome(PyObject *args, uint64_t *number, struct zn_attempt_out
 
 static PyObject *report_of(const struct zn_rollout_report *report)
 {
-    return Py_BuildValue("sINNN", zn_standing_name(report->standing), report->data_version,
-                         PyBool_FromLong(report->is_ready), PyBool_FromLong(report->is_fatal),
-                         py_text(report->why));
+    return Py_BuildValue(
+        "INNNNNN", report->data_version, PyBool_FromLong(report->standing == ZN_STANDING_EXECUTING),
+        PyBool_FromLong(report->standing == ZN_STANDING_FAILED),
+        PyBool_FromLong(zn_standing_is_misfit(report->standing)), PyBool_FromLong(report->is_ready),
+        PyBool_FromLong(report->is_fatal), py_text(report->why));
 }
 
 /* ---- the callbacks of a rollout ---- */

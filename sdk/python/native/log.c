@@ -508,11 +508,11 @@ static PyObject *snapshot(struct log *log, PyObject *unused)
 static PyObject *set_problem(struct log *log, PyObject *args)
 {
     const char *text;
-    int code = ZMQNET_PROBLEM_PROGRAM;
-    if (!PyArg_ParseTuple(args, "O&|i", py_to_message, &text, &code))
+    int cause = ZN_CONDITION_PROGRAM;
+    if (!PyArg_ParseTuple(args, "O&|i", py_to_message, &text, &cause))
         return NULL;
     if (log->raft)
-        zn_log_set_problem(log->raft, (enum zmqnet_problem_code)code, text);
+        zn_log_set_problem(log->raft, (enum zn_condition_cause)cause, text);
     Py_RETURN_NONE;
 }
 

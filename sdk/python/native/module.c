@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "native.h"
 
+#include "mesh/wire/condition.h"
 #include "tools/text/problem.h"
 
 #include "zmqnet_service.h"
@@ -51,8 +52,8 @@ static const struct {
                  {CONSTANT(RECORD_VALUE_MAX)},
                  {CONSTANT(TIMEOUT_MAX_MS)},
                  {CONSTANT(TIMEOUT_MS)},
-                 {CONSTANT(PROBLEM_PROGRAM)},
-                 {CONSTANT(PROBLEM_QUERY_SUSPENDED)},
+                 {"CONDITION_IMPORTING", ZN_CONDITION_IMPORTING},
+                 {"CONDITION_QUERY_SUSPENDED", ZN_CONDITION_QUERY_SUSPENDED},
                  ZMQNET_ERRORS(ERROR)};
 
 static bool add_constants(PyObject *module)

@@ -148,6 +148,7 @@ PyObject *py_key_owner(const struct zmqnet_key_owner *from)
 #define PUT_LONG_TEXT PUT_NAME
 #define PUT_CHANGE(key, value) PUT_NAME(key, zmqnet_change_text(value))
 #define PUT_ROLE(key, value) PUT_NAME(key, zmqnet_role_name(value))
+#define PUT_CONDITION(key, value) PUT_NAME(key, zmqnet_condition_name(value))
 #define PUT_MEMBERS(key, value) PUT_LIST(key, member, zmqnet_raft_status_member, from->members_n)
 #define PUT_FUNCTIONS(key, value) PUT_LIST(key, function, FUNCTION_AT, from->functions_n)
 #define FUNCTION_AT(log, i) (&(log)->functions[i])
@@ -310,6 +311,8 @@ static PyObject *problem(const struct zmqnet_problem *from)
     MEMBER(needs_person);
     MEMBER(text);
     MEMBER(remedy);
+    PUT("action", py_text(zmqnet_action_name(from->action)));
+    PUT("fallback", py_text(zmqnet_action_name(from->fallback)));
     return fields;
 }
 

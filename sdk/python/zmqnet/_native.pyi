@@ -12,8 +12,8 @@ type Outcome = tuple[int, str]  # a status, and the text of a failure
 # The kind, the status or log level, the number of the call or channel, and the value. The value is
 # None if memory was short.
 type Item = tuple[int, int, int, Any]
-# Of a struct zn_rollout_report: the standing, data_version, is_ready, is_fatal and why.
-type Report = tuple[str, int, bool, bool, str]
+# The fields of zmqnet.service.release.Report.
+type Report = tuple[int, bool, bool, bool, bool, bool, str]
 
 VERSION: str
 
@@ -88,8 +88,8 @@ LEVEL_ERROR: int
 LEVEL_INFO: int
 MESSAGE_MAX: int
 NO_SNAPSHOT: int
-PROBLEM_PROGRAM: int
-PROBLEM_QUERY_SUSPENDED: int
+CONDITION_IMPORTING: int
+CONDITION_QUERY_SUSPENDED: int
 QUEUE_MESSAGES: int
 QUEUE_RESULTS: int
 QUORUM_ALL: int
@@ -341,7 +341,7 @@ class Raft:
     def answer(self, token: int, code: int, reply: bytes, /) -> int: ...
     def status(self) -> Fields: ...
     def snapshot(self) -> None: ...
-    def set_problem(self, text: bytes, code: int = ..., /) -> None: ...
+    def set_problem(self, text: bytes, cause: int = ..., /) -> None: ...
     def transfer_leadership(self) -> None: ...
 
 @final

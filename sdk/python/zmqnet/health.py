@@ -15,6 +15,8 @@ class Problem:
     needs_person: bool  # the problem will not end unless somebody acts
     text: str  # a sentence for the users of your product, which never mentions zmqnet
     remedy: str  # for the operator: the technical details, and what to do
+    action: str  # the remedy as a name, such as "start". docs/guides/health.md lists them
+    fallback: str  # the action if a machine or a disk is lost for good, or "none"
 
 
 @dataclasses.dataclass

@@ -301,6 +301,12 @@ class LogStatus:
     such as "command sell". It is "" if there was none, and after 24 hours."""
     awaits_set_up: bool
     """The replica has no data, and refuses calls until somebody creates, joins or restores."""
+    can: int
+    """What the replica can do, as a sum: 1 vote, 2 store, 4 apply, 8 execute and 16 serve."""
+    condition: str
+    """The main cause that hinders the replica, such as "no_leader", or "fit"."""
+    condition_s: int
+    """How long the condition has lasted."""
     # END GENERATED
 
 

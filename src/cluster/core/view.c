@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/core/view.h"
 
+#include "mesh/wire/condition.h"
+
 /* ---- a machine's reports ---- */
 
 /* A release that is starting may still be waiting for its promotion. */
 static bool is_caught_up(const struct zmqnet_raft_status *log)
 {
-    if (log->ready || strcmp(log->standing, "refused") == 0)
+    if (log->ready || (log->condition & ZN_BECAUSE(RELEASE_REFUSED)))
         return log->ready;
-    return log->leader[0] && !log->recovering && log->disk_error == 0 && log->stopped_index == 0 &&
-           !log->diverged && log->commit_index > 0 && log->applied_index >= log->commit_index;
+    return zn_can(log, ZMQNET_CAN_APPLY);
 }
 
 /* The status shows only the most important reason why a change is not complete. */
@@ -40,7 +41,7 @@ json_t *zn_view_write_report(const char *machine, const struct zmqnet_raft_statu
     zn_json_put(&report, "is_committed", json_boolean(leads && is_configuration_committed(log)));
     zn_json_put(&report, "is_caught_up", json_boolean(is_caught_up(log)));
     zn_json_put(&report, "is_recovering", json_boolean(log->recovering));
-    zn_json_put(&report, "executes", json_boolean(strcmp(log->standing, "executing") == 0));
+    zn_json_put(&report, "executes", json_boolean(zn_condition_executes(log)));
     zn_json_put(&report, "has_catalog", json_true());
     put_number(&report, "voters_n", voters_n);
     put_number(&report, "term", log->term);

@@ -52,10 +52,25 @@ const char *zn_board_intern(struct zn_board *board, const char *name)
     return added->text;
 }
 
-void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status)
+/* A replica that alternates between having no leader and catching up stays in one condition, or
+ * else it would never need a person. */
+static bool is_same_condition(struct zn_condition a, struct zn_condition b)
+{
+    constexpr uint32_t WORKS = ZMQNET_CAN_APPLY | ZMQNET_CAN_SERVE;
+    const bool a_works = (a.can & WORKS) != 0, b_works = (b.can & WORKS) != 0;
+    if (a.causes == b.causes || (!a_works && !b_works))
+        return true;
+    return a_works == b_works && (b.causes & ~a.causes) == 0; /* no cause is new */
+}
+
+void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status,
+                      uint64_t now_us)
 {
     if (memcmp(status, &board->status, sizeof *status) == 0)
         return;
+    if (board->condition_since_us == 0 ||
+        !is_same_condition(zn_condition_of(&board->status), zn_condition_of(status)))
+        board->condition_since_us = now_us;
     zn_mutex_lock(&board->lock);
     board->status = *status;
     zn_mutex_unlock(&board->lock);
@@ -112,27 +127,24 @@ void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *act
 }
 
 void zn_board_log_readiness(struct zn_board *board, const struct zn_actor *actor,
-                            enum zn_unready readiness)
+                            struct zn_condition condition)
 {
-    static const char *const causes[] = {
-#define CAUSE(name, text) [ZN_UNREADY_##name] = text,
-        ZN_UNREADY(CAUSE)
-#undef CAUSE
-    };
-    if (readiness != ZN_READY && board->unready_since_us == 0) {
+    const bool is_ready = (condition.can & ZMQNET_CAN_SERVE) != 0;
+    if (!is_ready && board->unready_since_us == 0) {
         board->unready_since_us = actor->now_us;
-        board->unready_cause = readiness;
+        board->unready_cause = zn_condition_main_cause(condition.causes);
         if (board->was_ever_ready)
             zn_actor_log(actor, ZMQNET_LEVEL_WARN, "log.unready", "cause=\"%s\"",
-                         causes[readiness]);
-    } else if (readiness == ZN_READY && board->unready_since_us != 0) {
-        const char *problem =
-            board->was_ever_ready ? causes[board->unready_cause] : "it was starting";
+                         zn_condition_text(board->unready_cause, "this replica").text);
+    } else if (is_ready && board->unready_since_us != 0) {
+        const struct zn_condition_text was =
+            zn_condition_text(board->unready_cause, "this replica");
         zn_actor_log(actor, ZMQNET_LEVEL_INFO, "log.ready", "after_ms=%" PRIu64 " was=\"%s\"",
-                     (uint64_t)((actor->now_us - board->unready_since_us) / ZN_MS), problem);
+                     (uint64_t)((actor->now_us - board->unready_since_us) / ZN_MS),
+                     board->was_ever_ready ? was.text : "it was starting");
         board->unready_since_us = 0;
     }
-    board->was_ever_ready = board->was_ever_ready || readiness == ZN_READY;
+    board->was_ever_ready = board->was_ever_ready || is_ready;
 }
 
 /* ---- timings ---- */

@@ -37,8 +37,9 @@ struct zn_board {
     /* The rest belongs to the loop. */
     struct zn_interned_name *names; /* the status points into these */
     bool was_ever_ready;
-    enum zn_unready unready_cause; /* the cause with which the actor last became unready */
-    uint64_t unready_since_us;     /* when the actor became unready; 0 while it is ready */
+    enum zn_condition_cause unready_cause; /* with which the actor last became unready */
+    uint64_t unready_since_us;             /* when the actor became unready; 0 while it is ready */
+    uint64_t condition_since_us;
 };
 
 /* Initializes a board, which must be zeroed. The status keeps pointers to the strings of
@@ -53,7 +54,8 @@ void zn_board_close(struct zn_board *board);
  * memory is short. */
 const char *zn_board_intern(struct zn_board *board, const char *name);
 /* Replaces the status. It takes the lock only if the status has changed. */
-void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status);
+void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status,
+                      uint64_t now_us);
 /* Updates only the indexes of the status. Use it instead of zn_board_publish() if nothing else has
  * changed. */
 void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint64_t commit_index);
@@ -64,7 +66,7 @@ void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *act
 /* Logs the beginning and the end of each period in which the actor is not ready. Call it with each
  * new status. */
 void zn_board_log_readiness(struct zn_board *board, const struct zn_actor *actor,
-                            enum zn_unready readiness);
+                            struct zn_condition condition);
 
 void zn_board_record_time(struct zn_board *board, enum zn_timing_kind kind, uint64_t duration_us);
 /* Records how long a WAL record took to become durable. */

@@ -42,6 +42,7 @@ struct zn_extension_facts {
 struct zn_extension_state {
     int32_t preference; /* as in struct zn_health_report */
     bool is_ready;      /* otherwise the replica is not ready */
+    uint64_t causes;    /* why the release does not execute (mesh/wire/condition.h) */
     /* The term in which this replica leads, and the program's code may run; or 0. The program
      * learns only of such a leadership. */
     uint64_t executing_term;

@@ -56,7 +56,7 @@ static void examine_failures(struct zn_findings *f, const struct zmqnet_raft_sta
     uint64_t n = add_saturating(failing.items_n, suspended.items_n);
     if (n == 0)
         return;
-    ZN_FOUND(f, WORK_FAILING, "", needs_person, "%" PRIu64 " background %s failing.", n,
+    ZN_FOUND(f, WORK_FAILING, RETRY_WORK, "", needs_person, "%" PRIu64 " background %s failing.", n,
              n == 1 ? "job keeps" : "jobs keep");
     if (failing.items_n > 0)
         ZN_ADVISE(f, "Still retried: %" PRIu64 " (%s).", failing.items_n, failing.functions);
@@ -77,7 +77,7 @@ static void examine_waiting(struct zn_findings *f, const struct zmqnet_raft_stat
         count(&waiting, &log->functions[i], log->functions[i].waiting);
     if (waiting.items_n == 0)
         return;
-    ZN_FOUND(f, WORK_WAITING, "", false,
+    ZN_FOUND(f, WORK_WAITING, CORRECT_RELEASE, "", false,
              "%" PRIu64 " background %s waiting for another version of the application.",
              waiting.items_n, waiting.items_n == 1 ? "job is" : "jobs are");
     ZN_ADVISE(f,
@@ -95,7 +95,7 @@ static void examine_pause(struct zn_findings *f, const char *name,
         count(&due, &leader->functions[i], leader->functions[i].due);
     if (due.items_n == 0)
         return;
-    ZN_FOUND(f, WORK_PAUSED, name, true,
+    ZN_FOUND(f, WORK_PAUSED, RESUME_WORK, name, true,
              "Background jobs are paused at %s, and %" PRIu64 " %s due.", name, due.items_n,
              due.items_n == 1 ? "is" : "are");
     ZN_ADVISE(f,
@@ -117,7 +117,8 @@ static void examine_attempts(struct zn_findings *f, const char *name,
     }
     if (overdue.items_n == 0)
         return;
-    ZN_FOUND(f, TASK_OVERDUE, name, blocks_others, "%" PRIu64 " %s at %s.", overdue.items_n,
+    ZN_FOUND(f, TASK_OVERDUE, RESTART, name, blocks_others, "%" PRIu64 " %s at %s.",
+             overdue.items_n,
              overdue.items_n == 1 ? "attempt of a background job hangs"
                                   : "attempts of background jobs hang",
              name);
@@ -147,15 +148,15 @@ static void examine_keys(struct zn_findings *f, const struct zmqnet_raft_status 
     if (log->fitting_key_lifetime_us == 0 || share_bytes == 0)
         return;
     if (log->keys_bytes >= share_bytes)
-        ZN_FOUND(f, KEYS_FULL, "", true,
-                 "There is no room for more idempotency keys, so calls with new keys are refused.");
+        ZN_FOUND(f, KEYS_FULL, INSPECT, "", true,
+                 "There is no room to remember more requests, so some new requests are refused.");
     else
-        ZN_FOUND(f, KEYS_FULL, "", true, "Idempotency keys take %u%% of the room for them.",
+        ZN_FOUND(f, KEYS_FULL, INSPECT, "", true, "The memory of past requests is %u%% full.",
                  (unsigned)(100 * (double)log->keys_bytes / (double)share_bytes));
     char present[24], fitting[24];
     lifetime_text(log->fitting_key_lifetime_us, fitting);
     ZN_ADVISE(f,
-              "Keys are kept for %s, and may take %" PRIu64 " bytes, which is half of "
+              "Idempotency keys are kept for %s, and may take %" PRIu64 " bytes, which is half of "
               "`records_bytes_max`. At the recent rate of calls, a lifetime of %s would fit. Raise "
               "that limit. A shorter lifetime deletes the older keys for good, so a repeat of "
               "their calls "
@@ -188,7 +189,7 @@ void zn_backlog_examine(struct zn_findings *f, const struct zn_survey_log *r)
         examine_keys(f, latest);
     }
     /* Only the leader runs work, so it does not matter what a follower's release can read. */
-    if (is_leader && zn_survey_may_execute(latest)) {
+    if (is_leader && zn_can(latest, ZMQNET_CAN_EXECUTE)) {
         examine_pause(f, r->status->name, latest);
         examine_waiting(f, latest);
     }

@@ -5,10 +5,10 @@
  *
  * To add a problem:
  * 1. Add a row to ZMQNET_PROBLEMS in include/zmqnet_health.h, with the next unused value.
- * 2. Report the problem in diagnosis.c. A problem of one replica belongs in examine_replica(), and
- *    a reason why writes have stopped belongs in outage.c. backlog.c examines timers and tasks, and
- *    releases.c examines the rollout of a service. If the diagnosis needs a new fact, add it to the
- *    status (mesh/wire/status_fields.h).
+ * 2. If a replica can find the problem by itself, add a cause to mesh/wire/condition.h, and its
+ *    remedy to replicas.c. Otherwise report the problem with an action: outage.c finds why writes
+ *    have stopped, machines.c examines connections, backlog.c timers and tasks, and releases.c the
+ *    rollout of a service. A new action also needs a case in the simulator's operator.
  * 3. Add an entry to "Problem codes" in docs/guides/runbook.md.
  * 4. Provoke the problem in a test with real processes, and wait for it with `mesh.reports(CODE)`.
  * tests/process/docs/test_problem_codes.py fails until steps 3 and 4 are done.

@@ -42,6 +42,17 @@ const char *zmqnet_problem_name(enum zmqnet_problem_code code)
     return row_of(code) ? row_of(code)->name : "?";
 }
 
+const char *zmqnet_action_name(enum zmqnet_action action)
+{
+    switch (action) {
+#define CASE(name, value, text)                                                                    \
+    case value: return text;
+        ZMQNET_ACTIONS(CASE)
+#undef CASE
+    default: return "?";
+    }
+}
+
 const char *zmqnet_verdict_name(enum zmqnet_verdict verdict)
 {
     switch (verdict) {
@@ -141,11 +152,14 @@ static void keep_draft(struct zn_findings *findings)
 }
 
 void zn_findings_add(struct zn_findings *findings, enum zmqnet_problem_code code,
-                     const char *machine, bool needs_person, const char *format, ...)
+                     enum zmqnet_action action, const char *machine, bool needs_person,
+                     const char *format, ...)
 {
     struct zn_finding *draft = &findings->draft;
+    assert(action != ZMQNET_ACTION_NONE && !(action == ZMQNET_ACTION_WAIT && needs_person));
     keep_draft(findings);
-    *draft = (struct zn_finding){.problem = {.code = code, .needs_person = needs_person}};
+    *draft = (struct zn_finding){
+        .problem = {.code = code, .needs_person = needs_person, .action = action}};
     append(draft->machine, sizeof draft->machine, "%s", machine);
     append(draft->log, sizeof draft->log, "%s", findings->log);
     va_list args;
@@ -156,6 +170,21 @@ void zn_findings_add(struct zn_findings *findings, enum zmqnet_problem_code code
         findings->health.verdict = row_of(code)->verdict;
 }
 
+void zn_findings_add_cause(struct zn_findings *findings, enum zn_condition_cause cause,
+                           const char *machine, uint32_t lasted_s)
+{
+    const struct zn_condition_row *row = zn_condition_row(cause);
+    const bool needs_person = row->patience_s != UINT32_MAX && lasted_s >= row->patience_s;
+    zn_findings_add(findings, row->code, row->action, machine, needs_person, "%s.",
+                    zn_condition_text(cause, machine).text);
+}
+
+void zn_findings_fall_back(struct zn_findings *findings, enum zmqnet_action fallback)
+{
+    assert(findings->draft.problem.code != 0);
+    findings->draft.problem.fallback = fallback;
+}
+
 void zn_findings_advise(struct zn_findings *findings, const char *format, ...)
 {
     assert(findings->draft.problem.code != 0);
@@ -163,6 +192,31 @@ void zn_findings_advise(struct zn_findings *findings, const char *format, ...)
     va_start(args, format);
     vappend(findings->draft.remedy, sizeof findings->draft.remedy, format, args);
     va_end(args);
+}
+
+void zn_findings_advise_replacing(struct zn_findings *findings, const char *when, const char *name)
+{
+    if (findings->is_managed)
+        ZN_ADVISE(findings,
+                  "%s, run `zmqnet cluster remove %s` at another machine, and join a machine in "
+                  "its place with a new token from `zmqnet cluster invite`.",
+                  when, name);
+    else
+        ZN_ADVISE(findings,
+                  "%s, start %s with an empty data directory and the option `replace`, so that it "
+                  "gets the data of the other members.",
+                  when, name);
+}
+
+void zn_findings_advise_recovering(struct zn_findings *findings, const char *when)
+{
+    if (findings->is_managed)
+        ZN_ADVISE(findings, "%s, run this at a remaining machine: zmqnet cluster recover", when);
+    else
+        ZN_ADVISE(findings,
+                  "%s, restore a backup at all replicas. To save the remaining data as such a "
+                  "backup, run: zmqnet backup --survivors FILE",
+                  when);
 }
 
 /* If writes have stopped, the first problem says so. Otherwise the summary needs a first sentence
@@ -236,7 +290,8 @@ bool zn_findings_allow_deploy(const zmqnet_health *health)
         bool may_be_cured =
             code == ZMQNET_PROBLEM_MIGRATION_FAILED || code == ZMQNET_PROBLEM_RELEASE_REFUSED ||
             code == ZMQNET_PROBLEM_WORK_FAILING || code == ZMQNET_PROBLEM_TASK_OVERDUE ||
-            code == ZMQNET_PROBLEM_WORK_PAUSED || code == ZMQNET_PROBLEM_KEYS_FULL;
+            code == ZMQNET_PROBLEM_WORK_PAUSED || code == ZMQNET_PROBLEM_KEYS_FULL ||
+            code == ZMQNET_PROBLEM_UPGRADE_PENDING;
         if (!may_be_cured && row_of(code)->verdict != ZMQNET_VERDICT_HEALTHY)
             return false;
     }

@@ -5,8 +5,10 @@ sources = {
   'diagnosis.c': ['cold'],
   'findings.c': ['cold'],
   'health.c': ['cold'],
+  'machines.c': ['cold'],
   'outage.c': ['cold'],
   'releases.c': ['cold'],
   'reload.c': ['cold'],
+  'replicas.c': ['cold'],
   'survey.c': ['cold'],
 }

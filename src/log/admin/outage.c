@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/admin/outage.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -36,6 +35,27 @@ struct census {
     char lost[ZN_NAME_LIST_MAX + 1]; /* the names of the `lost_n` voters */
 };
 
+static void count_voter(struct census *c, const char *name, const struct zmqnet_raft_status *own)
+{
+    const bool is_rejoining = (own->condition & ZN_BECAUSE(REJOINING)) != 0;
+    const bool has_fault = zn_condition_has_fault(own);
+    c->has_fault |= has_fault;
+    if (is_rejoining && own->condition_s >= JOINING_S) {
+        c->lost_n++;
+        zn_names_add(c->lost, name);
+    } else if (zn_can(own, ZMQNET_CAN_VOTE) || (is_rejoining && !has_fault)) {
+        /* A replica stays ready while a few of its shards are unavailable. */
+        const uint32_t waiting_s = own->shards.count > 0 ? own->waiting_s : own->condition_s;
+        const bool waits = own->shards.count > 0 || !(own->ready || zn_condition_is_held_back(own));
+        c->working_n++;
+        c->full_n += !zn_can(own, ZMQNET_CAN_STORE);
+        if (waits && waiting_s > c->waiting_s)
+            c->waiting_s = waiting_s;
+    } else {
+        c->overflowed_n += zn_condition_main_cause(own->condition) == ZN_CONDITION_DISK_OVERFLOWED;
+    }
+}
+
 static struct census take_census(const struct zn_survey_log *r)
 {
     size_t absent_n = r->log->shards.count == 0 ? zn_names_count(r->log->absent) : 0;
@@ -47,28 +67,16 @@ static struct census take_census(const struct zn_survey_log *r)
         if (!is_voter(role))
             continue;
         c.voters_n++;
-        c.ready_n += zn_survey_is_ready(r, name) || zn_survey_is_held_back(r, name);
-        c.ready_copies_n += zn_survey_is_ready(r, name) && role == ZMQNET_ROLE_MEMBER &&
-                            (!own || zn_survey_may_execute(own));
-        if (!own) {
-            c.working_n += zn_survey_is_presumed_ready(r->survey, name);
-            c.silent_n += !zn_survey_is_presumed_ready(r->survey, name);
-            continue;
-        }
-        c.has_fault |= zn_survey_has_fault(own);
-        if (own->recovering && own->waiting_s >= JOINING_S && own->shards.count == 0) {
-            c.lost_n++;
-            zn_names_add(c.lost, name);
-        } else if (own->disk_error == 0 && !own->yielded) {
+        const bool is_ready = zn_survey_is_ready(r, name);
+        c.ready_n += is_ready || (own && zn_condition_is_held_back(own));
+        c.ready_copies_n +=
+            is_ready && role == ZMQNET_ROLE_MEMBER && (!own || zn_can(own, ZMQNET_CAN_EXECUTE));
+        if (own)
+            count_voter(&c, name, own);
+        else if (is_ready)
             c.working_n++;
-            c.full_n += own->short_of_space;
-            /* Such a release may have kept the replica from being ready for any time. */
-            bool is_of_release = !zn_survey_may_execute(own) && !zn_survey_stands(own, "outdated");
-            if (own->waiting_s > c.waiting_s && !is_of_release)
-                c.waiting_s = own->waiting_s;
-        } else if (!own->yielded) {
-            c.overflowed_n += own->disk_error == ENOSPC || own->disk_error == EDQUOT;
-        }
+        else
+            c.silent_n++;
     }
     return c;
 }
@@ -97,7 +105,7 @@ static bool awaits_bootstrap(const struct zn_survey_log *r)
 static const char *find_awaiting_set_up(const struct zn_survey_log *r)
 {
     ZN_SURVEY_EACH (r, name, own)
-        if (own->awaits_set_up)
+        if (own->condition & ZN_BECAUSE(NOT_SET_UP))
             return name;
     return NULL;
 }
@@ -126,9 +134,16 @@ static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log 
     const char *awaiting = find_awaiting_set_up(r);
     bool needs_person =
         awaiting || c->silent_n > 0 || c->has_fault || c->waiting_s >= ZN_HEALTH_PATIENCE_S;
-    ZN_FOUND(f, NOT_SET_UP, "", needs_person,
-             "Writes are not possible, because the installation is not set up yet%s.",
-             c->silent_n > 0 ? ", or the machines with its data are down" : "");
+    enum zmqnet_action action = needs_person ? ZMQNET_ACTION_INSPECT : ZMQNET_ACTION_WAIT;
+    if (c->silent_n > 0 || c->has_fault)
+        action = ZMQNET_ACTION_FIX_CAUSES;
+    else if (awaiting)
+        action = ZMQNET_ACTION_SET_UP;
+    zn_findings_add(f, ZMQNET_PROBLEM_NOT_SET_UP, action, "", needs_person,
+                    "Writes are not possible, because the installation is not set up yet%s.",
+                    c->silent_n > 0 ? ", or the machines with its data are down" : "");
+    if (c->silent_n > 0)
+        ZN_IF_LOST(f, RESTORE);
     if (awaiting) {
         advise_on_set_up(f, c, awaiting);
         return;
@@ -137,37 +152,45 @@ static void report_not_set_up(struct zn_findings *f, const struct zn_survey_log 
         ZN_ADVISE(f, "Wait. The replica is creating its log.");
         return;
     }
-    ZN_ADVISE(
-        f,
-        "Start every %s with a data directory, and with the same peers file if you use one. A new "
-        "log needs all of them, without the option `replace`. If one restores a backup, "
-        "all must restore the same backup.",
-        r->log->shards.count > 0 ? "replica" : "member");
-}
-
-void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n)
-{
-    if (of_n == 1) {
-        ZN_FOUND(f, NO_MAJORITY, "", true,
-                 "Writes have stopped, because the machine with the data is not working.");
-        ZN_ADVISE(f, "Repair the other problems in this report, and keep the data directory. "
-                     "Writes then resume by themselves.");
+    if (f->is_managed) {
+        ZN_ADVISE(f, "A new log starts when every member runs a release that opens it.");
         return;
     }
-    ZN_FOUND(f, NO_MAJORITY, "", true,
+    ZN_ADVISE(f,
+              "Start every %s with a data directory, and with the same peers file. A new "
+              "log needs all of them, without the option `replace`. If one restores a backup, "
+              "all must restore the same backup.",
+              r->log->shards.count > 0 ? "replica" : "member");
+}
+
+void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n, bool has_data)
+{
+    if (of_n == 1) {
+        ZN_FOUND(f, NO_MAJORITY, FIX_CAUSES, "", true,
+                 "Writes have stopped, because the machine with the data is not working.");
+        ZN_ADVISE(f, "Repair the other problems in this report, and keep the data directory. "
+                     "Writes then resume by themselves. If the data is lost for good, restore a "
+                     "backup.");
+        ZN_IF_LOST(f, RESTORE);
+        return;
+    }
+    ZN_FOUND(f, NO_MAJORITY, FIX_CAUSES, "", true,
              "Writes have stopped, because only %zu of %zu machines %s working, and %zu %s needed.",
              working_n, of_n, working_n == 1 ? "is" : "are", of_n / 2 + 1, of_n < 2 ? "is" : "are");
     ZN_ADVISE(f, "Start or repair the other machines, and keep their data directories. Writes then "
                  "resume by themselves.");
     if (f->is_managed)
-        ZN_ADVISE(f,
-                  "If they run at new addresses, run: zmqnet cluster meet ADDRESS... Only if they "
-                  "are lost for good, run this at a remaining machine: zmqnet cluster recover");
+        ZN_ADVISE(f, "If they run at new addresses, run `zmqnet cluster meet ADDRESS...`.");
+    if (!has_data)
+        return;
+    zn_findings_advise_recovering(f, "Only if they are lost for good");
+    ZN_IF_LOST(f, RECOVER);
 }
 
 static void report_no_space(struct zn_findings *f)
 {
-    ZN_FOUND(f, NO_SPACE, "", true, "Writes have stopped, because too many disks are full.");
+    ZN_FOUND(f, NO_SPACE, FIX_CAUSES, "", true,
+             "Writes have stopped, because too many disks are full.");
     ZN_ADVISE(f, "Make room on the disks of a majority of the members. Writes then resume by "
                  "themselves. Reads and backups still work.");
 }
@@ -178,25 +201,32 @@ static void report_no_leader(struct zn_findings *f, const struct zn_survey_log *
     ZN_SURVEY_EACH (r, name, own) {
         if (own->witness_index == 0 || c->silent_n + c->lost_n == 0)
             continue;
-        ZN_FOUND(f, LATEST_DATA_MISSING, "", true,
+        ZN_FOUND(f, LATEST_DATA_MISSING, FIX_CAUSES, "", true,
                  "Writes have stopped, because the only machine with the latest data is missing.");
         ZN_ADVISE(f,
                   "The entries %" PRIu64 " to %" PRIu64
                   " were acknowledged, and no replica that runs "
                   "has them. Start the member that led last.",
                   own->last_index + 1, own->witness_index);
+        zn_findings_advise_recovering(f, "Only if it is lost for good, and you accept the loss of "
+                                         "those entries");
+        ZN_IF_LOST(f, RECOVER);
         return;
     }
     if (c->waiting_s < ZN_HEALTH_PATIENCE_S) {
-        ZN_FOUND(f, NO_LEADER, "", false, "Writes are paused while the %s.",
+        ZN_FOUND(f, NO_LEADER, WAIT, "", false, "Writes are paused while the %s.",
                  c->voters_n == 1 ? "machine starts" : "machines choose a leader");
         ZN_ADVISE(f, "Wait. An election takes a few seconds.");
         return;
     }
-    ZN_FOUND(f, NO_LEADER, "", true,
+    ZN_FOUND(f, NO_LEADER, FIX_CAUSES, "", true,
              "Writes have stopped, because the machines cannot agree on a leader.");
     ZN_ADVISE(f, "A majority is running. Repair the other problems in this report, and read the "
                  "replicas' log messages.");
+    if (c->silent_n + c->lost_n == 0)
+        return;
+    zn_findings_advise_recovering(f, "Only if the other machines are lost for good");
+    ZN_IF_LOST(f, RECOVER);
 }
 
 /* Returns whether it has reported that the leader executes no writes. A healthy member would have
@@ -205,23 +235,23 @@ static bool check_leader(struct zn_findings *f, const struct zn_survey_log *r,
                          const struct census *c)
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->log->leader);
-    if (own && own->executing_s != 0) {
-        ZN_FOUND(f, NOT_SERVING, "", own->executing_s >= ZN_HEALTH_PATIENCE_S,
+    if (own && (own->condition & ZN_BECAUSE(SLOW_TRANSACTION))) {
+        ZN_FOUND(f, NOT_SERVING, FIX_CAUSES, "", own->executing_s >= ZN_HEALTH_PATIENCE_S,
                  "Writes are paused until a slow request has finished.");
         ZN_ADVISE(f, "The leader %s runs one transaction at a time.", own->leader);
         return true;
     }
-    if (!own || own->ready || (!zn_survey_has_fault(own) && c->ready_copies_n > 0))
+    if (!own || own->ready || (!zn_condition_has_fault(own) && c->ready_copies_n > 0))
         return false;
-    bool has_lasted = own->waiting_s >= ZN_HEALTH_PATIENCE_S;
-    if (zn_survey_has_fault(own)) {
-        bool may_pass = c->ready_copies_n > 0 || own->stuck[0] != '\0';
-        ZN_FOUND(f, NOT_SERVING, "", has_lasted || !may_pass,
+    bool has_lasted = own->condition_s >= ZN_HEALTH_PATIENCE_S;
+    if (zn_condition_has_fault(own)) {
+        bool may_pass = c->ready_copies_n > 0 || (own->condition & ZN_BECAUSE(STUCK));
+        ZN_FOUND(f, NOT_SERVING, FIX_CAUSES, "", has_lasted || !may_pass,
                  "Writes have stopped, because the leading machine cannot process them.");
         ZN_ADVISE(f, "Repair the faults of the members, which this report lists.");
     } else {
         bool is_replaying = own->applied_index < own->commit_index;
-        ZN_FOUND(f, NOT_SERVING, "", has_lasted && !is_replaying,
+        ZN_FOUND(f, NOT_SERVING, INSPECT, "", has_lasted && !is_replaying,
                  "Writes are paused while the machines load their data.");
         ZN_ADVISE(f,
                   "Wait. The leader %s has applied entry %" PRIu64 " of %" PRIu64
@@ -237,16 +267,18 @@ bool zn_outage_has_lost_only_copy(const struct zn_survey_log *r)
     const zmqnet_peers *peers = r->survey->peers;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, zn_survey_name(r->survey, 0));
     return peers->managed.is_on && peers->n == 1 && own &&
-           (own->recovering || (own->term == 0 && own->blocker[0] != '\0'));
+           ((own->condition & ZN_BECAUSE(REJOINING)) ||
+            (own->term == 0 && (own->condition & (ZN_BECAUSE(BLOCKED) | ZN_BECAUSE(HALTED)))));
 }
 
 static void report_data_lost(struct zn_findings *f, const char *name)
 {
-    ZN_FOUND(f, DATA_LOST, name, true,
+    ZN_FOUND(f, DATA_LOST, RESTORE, name, true,
              "Writes have stopped, because the data of %s is damaged or missing.", name);
     ZN_ADVISE(f, "No other machine has a copy. Check the disk, and return to the latest backup: "
                  "zmqnet cluster recover BACKUP. Without a backup, a recovery continues with the "
                  "data that is still intact, if there is any.");
+    ZN_IF_LOST(f, RECOVER);
 }
 
 /* Returns whether it has reported that a dispute leaves no member to answer calls. */
@@ -256,14 +288,14 @@ static bool check_dispute(struct zn_findings *f, const struct zn_survey_log *r,
     uint64_t first = UINT64_MAX;
     uint64_t last = 0;
     ZN_SURVEY_EACH (r, name, own) {
-        if (own->diverged_index == 0 || own->diverged || own->ready)
+        if (!(own->condition & ZN_BECAUSE(DISPUTED)) || own->diverged_index == 0 || own->ready)
             continue;
         first = own->diverged_index < first ? own->diverged_index : first;
         last = own->diverged_index > last ? own->diverged_index : last;
     }
     if (last == 0 || c->ready_copies_n > 0)
         return false;
-    ZN_FOUND(f, DISPUTED, "", true,
+    ZN_FOUND(f, DISPUTED, CHOOSE_DATA, "", true,
              "Reads and writes have stopped, because the machines disagree about the data.");
     ZN_ADVISE(f,
               "Roll back a faulty release, or start any member that is down, so that a majority "
@@ -287,23 +319,20 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
     } else if (awaits_bootstrap(r)) {
         report_not_set_up(f, r, c);
     } else if (!zn_survey_has_leader(r) && c->lost_n > 0 && c->voters_n - c->lost_n < majority) {
-        ZN_FOUND(f, MAJORITY_LOST, "", true,
+        ZN_FOUND(f, MAJORITY_LOST, RECOVER, "", true,
                  "Writes have stopped, and will not resume without an administrator, because %zu "
                  "of %zu machines have lost data or were reverted to an older state.",
                  c->lost_n, c->voters_n);
-        ZN_ADVISE(
-            f,
-            "No leader can be elected, because these replicas have lost entries or votes: %s. "
-            "Start them with their latest data directories, or %s",
-            c->lost,
-            f->is_managed ? "run this at one machine: zmqnet cluster recover"
-                          : "restore a backup. To save the remaining data as a backup for a new "
-                            "log, run: zmqnet backup --survivors FILE");
+        ZN_ADVISE(f,
+                  "No leader can be elected, because these replicas have lost entries or votes: "
+                  "%s. Start them with their latest data directories.",
+                  c->lost);
+        zn_findings_advise_recovering(f, "If those directories no longer exist");
     } else if (c->working_n < majority && !may_lack_voters) {
         if (c->working_n + c->overflowed_n >= majority && c->silent_n == 0)
             report_no_space(f);
         else
-            zn_outage_no_majority(f, c->working_n, c->voters_n);
+            zn_outage_no_majority(f, c->working_n, c->voters_n, true);
     } else if (!zn_survey_has_leader(r) && would_know_leader(r)) {
         report_no_leader(f, r, c);
     } else if (c->full_n > 0 && c->working_n - c->full_n < majority) {
@@ -331,7 +360,7 @@ static void report_unavailable_shards(struct zn_findings *f, const struct zn_sur
 {
     const struct zmqnet_raft_shards *shards = &r->log->shards;
     bool needs_person = c->silent_n > 0 || c->has_fault || c->waiting_s >= ZN_HEALTH_PATIENCE_S;
-    ZN_FOUND(f, SHARDS_UNAVAILABLE, "", needs_person,
+    ZN_FOUND(f, SHARDS_UNAVAILABLE, FIX_CAUSES, "", needs_person,
              "Writes have stopped for %u of the %u parts of the data.", shards->unavailable_n,
              shards->count);
     if (shards->unavailable_n > shards->leaderless_n)
@@ -350,10 +379,11 @@ static void report_unavailable_shards(struct zn_findings *f, const struct zn_sur
                   "read their log messages. If data directories were lost, recover them. If that "
                   "is impossible, save the remaining data with `zmqnet backup --all --survivors "
                   "DIR`, and restore from DIR.");
-    if (shards->leaderless_n > 0 && !is_restoring)
-        ZN_ADVISE(f,
-                  "Restore a shard only if most of its members have lost it permanently, because a "
-                  "restore discards all writes since the backup.");
+    if (shards->leaderless_n == 0 || is_restoring)
+        return;
+    ZN_ADVISE(f, "Restore a shard only if most of its members have lost it permanently, because a "
+                 "restore discards all writes since the backup.");
+    ZN_IF_LOST(f, RESTORE);
 }
 
 static bool check_shard_writes(struct zn_findings *f, const struct zn_survey_log *r,
@@ -406,6 +436,6 @@ size_t zn_outage_check_mesh(struct zn_findings *f, const struct zn_survey *surve
             reached_n = zn_status_reached(survey->asked[i].status);
     if (reached_n > of_n / 2)
         return (reached_n < of_n ? reached_n : of_n) - (of_n / 2 + 1);
-    zn_outage_no_majority(f, reached_n, of_n);
+    zn_outage_no_majority(f, reached_n, of_n, false);
     return 0;
 }

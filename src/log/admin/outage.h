@@ -17,7 +17,8 @@ bool zn_outage_has_lost_only_copy(const struct zn_survey_log *r);
 /* Reports a mesh without a log in which no replica reaches a majority. Returns how many more
  * machines may fail. */
 size_t zn_outage_check_mesh(struct zn_findings *f, const struct zn_survey *survey);
-/* Reports that only `working_n` of `of_n` voters are working. */
-void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n);
+/* Reports that only `working_n` of `of_n` voters are working. `has_data` says whether any replica
+ * that answers has the log, from which a recovery could continue. */
+void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n, bool has_data);
 
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/names.h"
+#include "mesh/peers/peers.h"
 #include "mesh/peers/placement.h"
 #include "mesh/wire/status_fields.h"
 
@@ -117,29 +118,12 @@ bool zn_survey_should_keep(const struct zn_survey_log *r, const char *name)
            zmqnet_peers_role(r->survey->peers, r->log->name, name) != ZMQNET_ROLE_NONE;
 }
 
-bool zn_survey_has_fault(const struct zmqnet_raft_status *own)
-{
-    return zn_fault_phrase(own).text[0] != '\0' || own->blocker[0] != '\0';
-}
-
 bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name)
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
     if (!own)
         return zn_survey_is_presumed_ready(r->survey, name);
-    return own->ready && !own->recovering && own->shards.working_n >= own->shards.held_n;
-}
-
-bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name)
-{
-    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-    if (!own || own->ready || own->recovering || own->leader[0] == '\0' || zn_survey_has_fault(own))
-        return false;
-    if (zn_survey_stands(own, "starting")) /* which also covers a replica that is catching up */
-        return own->data_version != 0 && own->applied_index >= r->log->commit_index;
-    if (zn_survey_stands(own, "outdated")) /* which is no obstacle while the leader executes */
-        return !zn_survey_may_execute(r->log);
-    return !zn_survey_may_execute(own);
+    return own->ready && !(own->condition & ZN_BECAUSE(SHARDS_BEHIND));
 }
 
 /* Returns whether the replica needs another release: its release has failed or was refused in an
@@ -148,16 +132,18 @@ bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name)
 static bool awaits_correction(const struct zn_survey_log *r, const char *replica)
 {
     const struct zmqnet_raft_status *failed = zn_survey_log_at(r, replica);
-    if (failed && zn_survey_awaits_upgrade(failed))
-        return failed->disk_error == 0 && failed->leader[0] != '\0' &&
-               zn_survey_stands(r->log, "executing");
-    if (!zn_survey_is_held_back(r, replica) ||
-        !(zn_survey_stands(failed, "failed") || zn_survey_stands(failed, "refused")))
+    const uint64_t correctable = zn_condition_causes_for(ZN_DEPLOY_CORRECTS);
+    if (!failed || !(failed->condition & correctable))
+        return false;
+    if (failed->condition & ZN_BECAUSE(STOPPED_OUTDATED))
+        return zn_can(failed, ZMQNET_CAN_STORE) && failed->leader[0] != '\0' &&
+               zn_condition_executes(r->log);
+    if (!zn_condition_is_held_back(failed))
         return false;
     uint64_t uptime_us = zn_survey_status(r->survey, replica)->uptime_us;
     ZN_SURVEY_EACH (r, name, own)
         if (own->ready && zn_survey_status(r->survey, name)->uptime_us < uptime_us &&
-            zn_survey_stands(own, "executing"))
+            zn_condition_executes(own))
             return true;
     return false;
 }
@@ -183,6 +169,8 @@ const char *zn_survey_change_text(const struct zn_survey_log *r)
         text = zmqnet_peers_role(r->survey->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
                    ? "is leaving"
                    : "is joining";
+    if (log->change == ZMQNET_CHANGE_FILE_DIFFERS && r->survey->peers->managed.is_on)
+        text = "is down, or has not heard of the change yet";
     if (log->change == ZMQNET_CHANGE_RESTORE)
         text = "delays the restore of a shard, because it is down, has a different peers file, or "
                "still has its copy of that shard";
@@ -297,21 +285,21 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
 {
     const char *name = member.name;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-    bool is_sound =
-        own != NULL && (own->ready || awaits_correction(r, name)) && own->diverged_index == 0;
-    if (is_sound && zn_status_member(own, name).role == member.role)
+    if (own == NULL) {
+        if (zn_survey_has_asked(r->survey, name))
+            add(why, "%s does not answer, or has not opened the log", name);
+        else
+            add(why, "%s has not caught up", name);
         return;
-    if (own != NULL && put_fault(own, name, why))
+    }
+    const uint64_t obstacles = own->condition & zn_condition_causes_for(ZN_DEPLOY_WAITS);
+    const bool is_sound = own->ready ? obstacles == 0 : awaits_correction(r, name);
+    if ((is_sound && zn_status_member(own, name).role == member.role) || put_fault(own, name, why))
         return;
-    if (own == NULL && zn_survey_has_asked(r->survey, name))
-        add(why, "%s does not answer, or has not opened the log", name);
-    else if (zn_survey_is_held_back(r, name))
-        add(why, "the release at %s does not execute: %s", name,
-            own->standing_reason[0] != '\0' ? own->standing_reason : own->standing);
-    else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
-        add(why, "%s has no contact with the leader", name);
+    if (zn_condition_is_held_back(own))
+        add(why, "the release at %s does not execute: %s", name, own->standing_reason);
     else
-        add(why, "%s has not caught up", name);
+        add(why, "%s", zn_condition_text(zn_condition_main_cause(obstacles), name).text);
 }
 
 static void put_unsettled_shards(const struct zn_survey_log *r, const char *name,
@@ -399,20 +387,20 @@ static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEX
         put_unready(r, log->members[i], why);
 }
 
-/* Any replica may report a problem of its program, whatever its role. A slow transaction counts
- * too, because all other writes wait for it. A suspended query does not count, because it must not
- * block the deploy that corrects the query. */
+/* Any replica may report a problem of its program, whatever its role. */
 static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
 {
+    const uint64_t obstacles =
+        zn_condition_causes_of(ZN_CLASS_WARNING) & zn_condition_causes_for(ZN_DEPLOY_WAITS);
     for (size_t i = 0; why[0] == '\0' && i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-        if (own != NULL && own->problem[0] != '\0' &&
-            own->problem_code != ZMQNET_PROBLEM_QUERY_SUSPENDED)
-            add(why, "the program at %s reports: %s", name, own->problem);
-        else if (own != NULL && own->executing_s != 0)
+        const uint64_t causes = own != NULL ? own->condition & obstacles : 0;
+        if (causes == ZN_BECAUSE(SLOW_TRANSACTION))
             add(why, "writes wait for a transaction that has been running at %s for %u s", name,
                 (unsigned)own->executing_s);
+        else if (causes != 0)
+            add(why, "the program at %s reports: %s", name, own->problem);
     }
 }
 

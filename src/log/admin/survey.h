@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "mesh/wire/condition.h"
 #include "zmqnet_health.h"
 
 #define ZN_SURVEY_TEXT_MAX 512
@@ -37,6 +38,10 @@ bool zn_survey_has_asked(const struct zn_survey *survey, const char *name);
 bool zn_survey_is_reached(const struct zn_survey *survey, const char *name);
 /* Returns the status of the named replica, or NULL if that replica has not answered. */
 const zmqnet_status *zn_survey_status(const struct zn_survey *survey, const char *name);
+static inline bool zn_survey_is_up(const struct zn_survey *survey, const char *name)
+{
+    return zn_survey_status(survey, name) || zn_survey_is_reached(survey, name);
+}
 /* Writes a report for each log that an answering replica has opened. Returns the number of
  * reports. */
 size_t zn_survey_logs(const struct zn_survey *survey,
@@ -61,38 +66,11 @@ bool zn_survey_is_presumed_ready(const struct zn_survey *survey, const char *nam
 enum zmqnet_role zn_survey_role(const struct zn_survey_log *r, const char *name);
 /* Returns whether the replica must open the log, by the configuration or by the peers file. */
 bool zn_survey_should_keep(const struct zn_survey_log *r, const char *name);
-/* Returns whether a replica has a fault in this log, or waits for an operator. */
-bool zn_survey_has_fault(const struct zmqnet_raft_status *own);
 /* Returns whether the replica does the work of its role, in all of its shards. */
 bool zn_survey_is_ready(const struct zn_survey_log *r, const char *name);
 /* Returns whether a plain log has a leader that is running. A follower still names its leader for a
  * while after that leader has stopped. */
 bool zn_survey_has_leader(const struct zn_survey_log *r);
-
-/* Compares the standing of a service's release, which struct zmqnet_raft_status describes. */
-static inline bool zn_survey_stands(const struct zmqnet_raft_status *own, const char *standing)
-{
-    return strcmp(own->standing, standing) == 0;
-}
-
-/* Returns whether the replica has stopped applying entries only because its release is outdated.
- * That happens to a release without the service core, when a later release migrates the data. */
-static inline bool zn_survey_awaits_upgrade(const struct zmqnet_raft_status *own)
-{
-    return own->stopped_index != 0 && zn_survey_stands(own, "outdated");
-}
-
-/* Returns false if the replica's release is known to execute no calls. A replica that is starting
- * does not know yet. */
-static inline bool zn_survey_may_execute(const struct zmqnet_raft_status *own)
-{
-    return own->standing[0] == '\0' || zn_survey_stands(own, "executing") ||
-           zn_survey_stands(own, "starting") || zn_survey_stands(own, "stateless");
-}
-
-/* Returns whether the replica stores entries and votes, and only its release keeps it from being
- * ready. */
-bool zn_survey_is_held_back(const struct zn_survey_log *r, const char *name);
 
 /* Returns whether a replica with this role votes, or is going to vote. */
 static inline bool zn_survey_is_voter(enum zmqnet_role role)

@@ -455,7 +455,7 @@ static uint64_t turn_extension(struct zn_group *group)
     const struct zn_extension_state before = *state;
     uint64_t next_us = extension->turn(&facts, state, extension->arg);
     if (state->preference == before.preference && state->is_ready == before.is_ready &&
-        state->executing_term == before.executing_term)
+        state->causes == before.causes && state->executing_term == before.executing_term)
         return next_us;
     zn_group_request_housekeeping(group);
     return group->actor.now_us;

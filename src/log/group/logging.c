@@ -192,7 +192,7 @@ static void update_careless_callback(struct zn_group *group)
 }
 
 void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
-                       enum zn_unready readiness)
+                       struct zn_condition condition)
 {
     if (zn_group_is_stopped(group))
         return;
@@ -203,7 +203,7 @@ void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft
     update_leader(group, raft);
     update_careless_callback(group);
     if (!zn_group_is_frozen(group))
-        zn_board_log_readiness(&group->board, &group->actor, readiness);
+        zn_board_log_readiness(&group->board, &group->actor, condition);
 }
 
 /* ---- the state ---- */

@@ -15,7 +15,7 @@ struct zn_group;
 
 /* Housekeeping: logs any change of the configuration, the role, the leader or the readiness. */
 void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
-                       enum zn_unready readiness);
+                       struct zn_condition condition);
 /* Before a new status is published: logs a stuck callback, throttling, and entries that are on one
  * disk only. */
 void zn_logging_overload(struct zn_group *group, const struct zmqnet_raft_status *before,

@@ -239,14 +239,32 @@ void zn_status_follow_indexes(struct zn_group *group, const struct zn_raft_statu
     time_commit(group, raft);
 }
 
+/* `status` has all details. An alarm counts as soon as it is raised, before its details do. */
+static struct zn_condition classify(const struct zn_group *group, enum zmqnet_role role,
+                                    const struct zmqnet_raft_status *status)
+{
+    struct zn_health_facts facts = health_facts(group, role);
+    uint64_t causes = zn_condition_causes_in(status) & ~ZN_BECAUSE(CANNOT_APPLY);
+    if (facts.is_diverged && status->replay_diverged_to == 0)
+        causes = (causes & ~ZN_BECAUSE(DISPUTED)) | ZN_BECAUSE(DIVERGED);
+    if (facts.is_disputed)
+        causes |= ZN_BECAUSE(DISPUTED);
+    if (facts.cannot_apply)
+        causes |= group->apply_driver.is_outdated ? ZN_BECAUSE(STOPPED_OUTDATED)
+                                                  : ZN_BECAUSE(CANNOT_APPLY);
+    if (facts.is_stuck)
+        causes = (causes & ~ZN_BECAUSE(SAVE_STUCK)) | ZN_BECAUSE(STUCK);
+    if (facts.is_disk_failing)
+        causes |= UINT64_C(1) << zn_condition_of_disk_error((int)status->disk_error);
+    facts.causes = causes | group->extension_state.causes;
+    facts.is_rejoining = status->recovering;
+    return zn_health_classify(&group->health, &group->roster, &facts);
+}
+
 void zn_status_publish(struct zn_group *group)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
-    const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
-    enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
-    zn_logging_update(group, &raft, readiness);
-
     const struct zn_alarm *alarm = &group->divergence.saved;
     bool has_state = zn_group_keeps_state(group);
     struct zmqnet_raft_status status = {
@@ -256,7 +274,6 @@ void zn_status_publish(struct zn_group *group)
         .last_index = raft.last_index,
         .commit_index = raft.commit_index,
         .disk_bytes = zn_logstore_status(group->store).used_bytes,
-        .ready = readiness == ZN_READY,
         .recovering = is_rejoining(group, raft.role),
         .program = group->options.program,
         .announced_version = group->options.announced_version,
@@ -293,6 +310,8 @@ void zn_status_publish(struct zn_group *group)
         status.leader = "";
         status.term = 0;
     }
+    zn_condition_put(&status, classify(group, raft.role, &status));
+    zn_logging_update(group, &raft, zn_condition_of(&status));
     zn_logging_overload(group, &group->board.status, &status);
-    zn_board_publish(&group->board, &status);
+    zn_board_publish(&group->board, &status, group->actor.now_us);
 }

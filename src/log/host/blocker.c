@@ -35,6 +35,15 @@ void zn_blocker_describe(const struct zn_log *log, uint64_t now_us,
     /* An event from before the replica was last ready is out of date. */
     if (blocker->is_fatal || (since_us != 0 && since_us <= blocker->reported_us))
         status->blocker = blocker->text;
+    if (status->blocker[0] != '\0' && !status->yielded) {
+        struct zn_condition condition = zn_condition_of(status);
+        zn_condition_add(&condition,
+                         blocker->is_fatal ? ZN_CONDITION_HALTED : ZN_CONDITION_BLOCKED);
+        zn_condition_put(status, condition);
+    }
+    const uint64_t condition_us = log->handle.board->condition_since_us;
+    if (status->condition != 0 && condition_us != 0 && condition_us < now_us)
+        status->condition_s = (uint32_t)((now_us - condition_us) / ZN_SECOND);
     if (since_us == 0 && log->shards)
         since_us = log->shards->summary.unavailable_since_us;
     if (since_us != 0 && since_us < now_us)

@@ -18,7 +18,7 @@ struct zn_blocker {
 
 /* In the loop. Queues an event of the log's own actor, and updates the log's blocker. */
 void zn_blocker_report(struct zn_log *log, const struct zn_raft_event *event);
-/* In the loop. Sets `waiting_s` and `blocker` in the status of the log. */
+/* In the loop. Adds the blocker to the status of the log, and sets the durations. */
 void zn_blocker_describe(const struct zn_log *log, uint64_t now_us,
                          struct zmqnet_raft_status *status);
 

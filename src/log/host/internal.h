@@ -79,7 +79,7 @@ struct zn_log {
      * The last status points to `shown_problem`, which belongs to the loop. */
     pthread_mutex_t problem_lock;
     char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
-    enum zmqnet_problem_code problem_code; /* under the lock, too */
+    enum zn_condition_cause problem_cause; /* under the lock, too */
 
     struct zn_blocker blocker;
 
@@ -153,7 +153,7 @@ struct zn_shard_map {
     bool knows_all_holders; /* every replica of the peers file has reported */
     /* The shards that work at some replica of the peers file. */
     struct zn_bitmap working_at_listed;
-    enum zn_unready readiness;
+    enum zn_condition_cause hindrance; /* why the replica is not ready, or NONE */
     /* Until this time, a starting replica does not conclude that a shard works at no member. */
     uint64_t grace_end_us;
 

@@ -269,7 +269,7 @@ void zmqnet_raft_snapshot(zmqnet_raft *raft)
 
 /* The text goes to terminals and into JSON. So it gets no control characters, and is cut between
  * two characters of UTF-8. */
-void zn_log_set_problem(zmqnet_raft *raft, enum zmqnet_problem_code code, const char *text)
+void zn_log_set_problem(zmqnet_raft *raft, enum zn_condition_cause cause, const char *text)
 {
     struct zn_log *log = raft->log;
     size_t n = text ? strnlen(text, sizeof log->problem - 1) : 0;
@@ -279,13 +279,13 @@ void zn_log_set_problem(zmqnet_raft *raft, enum zmqnet_problem_code code, const 
     for (size_t i = 0; i < n; i++)
         log->problem[i] = (unsigned char)text[i] < ' ' || text[i] == 0x7f ? ' ' : text[i];
     log->problem[n] = '\0';
-    log->problem_code = n > 0 ? code : 0;
+    log->problem_cause = cause;
     zn_mutex_unlock(&log->problem_lock);
 }
 
 void zmqnet_raft_set_problem(zmqnet_raft *raft, const char *text)
 {
-    zn_log_set_problem(raft, ZMQNET_PROBLEM_PROGRAM, text);
+    zn_log_set_problem(raft, ZN_CONDITION_PROGRAM, text);
 }
 
 /* A sharded log gets the requests for a shard that does not run here. It answers like a replica

@@ -82,9 +82,9 @@ void zn_log_extend(zmqnet_raft *raft, const struct zn_extension *extension);
 /* Gives `on_event` another argument than the other callbacks. Call it before the node runs. */
 void zn_log_set_event_arg(zmqnet_raft *raft, void *arg);
 
-/* Like zmqnet_raft_set_problem(), with the code under which a health report lists the text. The
+/* Like zmqnet_raft_set_problem(), with the cause that the text adds to the condition. The
  * packages use it for the problems of a service. A log has one such problem at a time. */
-void zn_log_set_problem(zmqnet_raft *raft, enum zmqnet_problem_code code, const char *text);
+void zn_log_set_problem(zmqnet_raft *raft, enum zn_condition_cause cause, const char *text);
 
 /* Looks up the contact of the named replica in the last configuration of a log in the data
  * directory. Returns false if no log can need that replica's vote. Blocks, and changes nothing. */

@@ -303,8 +303,14 @@ void zn_log_describe(zmqnet_raft *raft, struct zmqnet_raft_status *status,
     zn_log_status_get(raft, status);
     zn_mutex_lock(&log->problem_lock);
     status->problem = memcpy(log->shown_problem, log->problem, sizeof log->problem);
-    status->problem_code = log->problem_code;
+    const enum zn_condition_cause cause = log->problem_cause;
     zn_mutex_unlock(&log->problem_lock);
+    if (status->problem[0] != '\0') {
+        struct zn_condition condition = zn_condition_of(status);
+        zn_condition_add(&condition, cause);
+        zn_condition_put(status, condition);
+        status->problem_code = zn_condition_row(cause)->code;
+    }
     zn_blocker_describe(log, zn_node_now_us(log->logs->node), status);
     if (log->backups)
         status->backup_error = zn_backup_schedule_error(log->backups);

@@ -111,41 +111,69 @@ static bool reaches_majority(const struct zn_roster *roster)
     return zn_roster_is_wanted_majority(roster, &up);
 }
 
-enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
-                                    const struct zn_health_facts *facts)
+/* What the role allows. A replica without a role only forwards calls. */
+static uint32_t abilities_of(enum zmqnet_role role)
 {
-    if (facts->is_stopped)
-        return ZN_UNREADY_STOPPED;
-    if (facts->is_suspended)
-        return ZN_UNREADY_SUSPENDED;
-    if (facts->is_in_conflict)
-        return ZN_UNREADY_CONFLICT;
-    if (facts->is_disk_failing)
-        return ZN_UNREADY_DISK;
-    /* A replica without a log only forwards. A removed member may never hear of its removal, but
-     * then it hears no leader either. */
-    bool is_outside = facts->role == ZMQNET_ROLE_NONE || !knows_leader(health, facts->now_us);
-    if (is_outside && zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
-        return reaches_majority(roster) ? ZN_READY : ZN_UNREADY_NO_MAJORITY;
-    if (facts->role == ZMQNET_ROLE_WITNESS)
-        return ZN_READY;
-    if (facts->is_diverged)
-        return ZN_UNREADY_DIVERGED;
-    if (facts->is_disputed)
-        return ZN_UNREADY_DISPUTED;
-    if (facts->cannot_apply)
-        return ZN_UNREADY_CANNOT_APPLY;
-    if (facts->is_stuck)
-        return ZN_UNREADY_STUCK;
-    if (!has_usable_state(facts))
-        return ZN_UNREADY_NO_ROLE;
+    switch (role) {
+    case ZMQNET_ROLE_NONE: return ZMQNET_CAN_SERVE;
+    case ZMQNET_ROLE_WITNESS: return ZMQNET_CAN_VOTE | ZMQNET_CAN_STORE | ZMQNET_CAN_SERVE;
+    case ZMQNET_ROLE_OBSERVER: return ZN_CAN_ALL & ~(uint32_t)ZMQNET_CAN_VOTE;
+    default: return ZN_CAN_ALL;
+    }
+}
+
+/* For a replica that should have a state. */
+static uint64_t find_lag(const struct zn_health *health, const struct zn_health_facts *facts)
+{
+    if (facts->is_rejoining)
+        return ZN_BECAUSE(REJOINING);
     if (!knows_leader(health, facts->now_us))
-        return ZN_UNREADY_NO_LEADER;
-    if (facts->is_replaying)
-        return ZN_UNREADY_BEHIND;
-    if (health->state != ZN_HEALTH_CAUGHT_UP)
-        return ZN_UNREADY_BEHIND;
-    return facts->is_release_unready ? ZN_UNREADY_RELEASE : ZN_READY;
+        return ZN_BECAUSE(NO_LEADER);
+    if (facts->role != ZMQNET_ROLE_MEMBER && facts->role != ZMQNET_ROLE_OBSERVER)
+        return ZN_BECAUSE(NO_ROLE);
+    return facts->is_replaying || health->state != ZN_HEALTH_CAUGHT_UP ? ZN_BECAUSE(BEHIND) : 0;
+}
+
+struct zn_condition zn_health_classify(const struct zn_health *health,
+                                       const struct zn_roster *roster,
+                                       const struct zn_health_facts *facts)
+{
+    /* These concern a state. A witness and a replica without a role need no state. */
+    constexpr uint64_t OF_STATE = ZN_BECAUSE(REPLAY_DIVERGED) | ZN_BECAUSE(DIVERGED) |
+                                  ZN_BECAUSE(DISPUTED) | ZN_BECAUSE(STOPPED_OUTDATED) |
+                                  ZN_BECAUSE(CANNOT_APPLY);
+    const enum zmqnet_role wanted = zn_roster_self(roster)->wanted;
+    /* A removed member may never hear of its removal, but then it hears no leader either. */
+    const bool is_outside = wanted == ZMQNET_ROLE_NONE && (facts->role == ZMQNET_ROLE_NONE ||
+                                                           !knows_leader(health, facts->now_us));
+    const bool needs_state = !is_outside && facts->role != ZMQNET_ROLE_WITNESS;
+    uint64_t causes = facts->causes;
+    if (facts->is_stopped)
+        causes |= ZN_BECAUSE(STOPPING);
+    if (facts->is_suspended)
+        causes |= ZN_BECAUSE(SUSPENDED);
+    if (is_outside && !reaches_majority(roster))
+        causes |= ZN_BECAUSE(NO_MAJORITY);
+    if (needs_state)
+        causes |= find_lag(health, facts);
+    else
+        causes &= ~OF_STATE;
+
+    /* Only the callers at a replica without a state wait for its callbacks. */
+    const uint64_t harmless = needs_state ? 0 : ZN_BECAUSE(STUCK);
+    struct zn_condition condition = {
+        .causes = causes,
+        .can = abilities_of(facts->role != ZMQNET_ROLE_NONE ? facts->role : wanted),
+    };
+    if (wanted == ZMQNET_ROLE_MEMBER) /* the leader counts it before it hears of its promotion */
+        condition.can |= ZMQNET_CAN_VOTE;
+    if (!needs_state)
+        condition.can &= ~(uint32_t)(ZMQNET_CAN_APPLY | ZMQNET_CAN_EXECUTE);
+    ZN_EACH_CAUSE (cause, causes & ~harmless)
+        zn_condition_add(&condition, cause);
+    if (needs_state && facts->is_release_unready)
+        condition.can &= ~(uint32_t)ZMQNET_CAN_SERVE;
+    return condition;
 }
 
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)

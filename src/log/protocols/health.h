@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Health: whether a replica is ready, and whether clients should use it.
+ * Health: the condition of a replica (mesh/wire/condition.h), and whether clients should use it.
  *
  * Whether a replica keeps up is measured in rounds, as for a new member (Raft dissertation, 4.2.1).
  * A round covers all entries that were committed when it began, and lasts two election timeouts at
@@ -30,6 +30,7 @@
 
 #include "base/limits.h"
 #include "log/protocols/roster.h"
+#include "mesh/wire/condition.h"
 #include "raft/raft.h"
 
 enum zn_health_state {
@@ -84,6 +85,10 @@ struct zn_health_facts {
     /* A follower's disk is failing, and another disk has entries that are not applied here. */
     bool is_left_behind;
     bool is_release_unready; /* the service core says so */
+    bool is_rejoining;       /* it should keep the log, but nobody relies on it yet */
+    /* The causes that the driver can name: those of the disk, of an alarm, of a stopped entry, of a
+     * callback, of the log's identity, and of the release. */
+    uint64_t causes;
     int32_t preference;
 };
 
@@ -93,33 +98,10 @@ void zn_health_init(struct zn_health *health);
 void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
                       const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us);
 
-/* Why a replica is not ready: name, text. */
-#define ZN_UNREADY(X)                                                                              \
-    X(STOPPED, "the log has stopped")                                                              \
-    X(SUSPENDED, "its machine is joining, recovering or fenced")                                   \
-    X(CONFLICT, "another replica has an unrelated log")                                            \
-    X(DISK, "its disk is full, failing or hanging")                                                \
-    X(NO_MAJORITY, "it cannot reach a majority of the members")                                    \
-    X(NO_ROLE, "it has not joined the log")                                                        \
-    X(DIVERGED, "its state has diverged")                                                          \
-    X(DISPUTED, "its state is disputed")                                                           \
-    X(CANNOT_APPLY, "it cannot apply an entry")                                                    \
-    X(STUCK, "a callback has not returned")                                                        \
-    X(NO_LEADER, "it does not know of a leader")                                                   \
-    X(BEHIND, "it has not caught up")                                                              \
-    X(RELEASE, "its release cannot run on the data")                                               \
-    X(SHARDS_STARTING, "some of its shards are not working yet")                                   \
-    X(SHARDS_UNAVAILABLE, "it can neither serve nor forward the calls for most shards")
-
-enum zn_unready {
-    ZN_READY,
-#define ZN_UNREADY_ENUM(name, text) ZN_UNREADY_##name,
-    ZN_UNREADY(ZN_UNREADY_ENUM)
-#undef ZN_UNREADY_ENUM
-};
-
-enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
-                                    const struct zn_health_facts *facts);
+/* The one place where a replica of a group decides what it can do, and why not. */
+struct zn_condition zn_health_classify(const struct zn_health *health,
+                                       const struct zn_roster *roster,
+                                       const struct zn_health_facts *facts);
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
 
 struct zn_health_report zn_health_own_report(const struct zn_health *health,

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "mesh/wire/condition.h"
 #include "os/clock.h"
 
 /* ---- receipts ---- */
@@ -37,6 +38,8 @@ static void done_receipt(zmqnet_node *node, const struct zn_pending *p, zmqnet_r
 static void done_status(zmqnet_node *node, const struct zn_pending *p, const struct zn_action *a)
 {
     zmqnet_status *copy = a->status_view ? zn_status_copy(a->status_view) : NULL;
+    if (copy)
+        zn_condition_derive(copy);
     int rc = a->done.status;
     if (rc == 0 && !a->status_view)
         rc = ZMQNET_EPROTO;

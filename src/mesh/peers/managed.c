@@ -97,3 +97,5 @@ bool zn_managed_read(const json_t *object, zmqnet_peers *peers)
            read_guests(json_object_get(object, "revoked"), ZN_GUEST_REVOKED, managed) &&
            read_guests(json_object_get(object, "invited"), ZN_GUEST_INVITED, managed);
 }
+
+bool zn_peers_is_managed(const zmqnet_peers *peers) { return peers->managed.is_on; }

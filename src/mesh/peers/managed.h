@@ -74,5 +74,7 @@ struct zn_managed {
 /* Reads the member ZN_MANAGED_MEMBER into `peers`. The replicas and the security must have been
  * read. Returns false if the member is invalid. */
 bool zn_managed_read(const struct json_t *object, zmqnet_peers *peers);
+/* Returns whether the file is that of a managed cluster. */
+bool zn_peers_is_managed(const zmqnet_peers *peers);
 
 #endif

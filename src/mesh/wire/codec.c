@@ -38,6 +38,7 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 #define STRING_MAX_BOOL 0
 #define STRING_MAX_ERRNO 0
 #define STRING_MAX_CHANGE 0
+#define STRING_MAX_CONDITION 0
 #define STRING_MAX_ROLE 0
 #define STRING_MAX_MEMBERS 0
 #define STRING_MAX_FUNCTIONS 0
@@ -109,6 +110,7 @@ static __attribute__((noinline)) void put_status_text(struct zn_out *o, unsigned
 #define PUT_BOOL PUT_NUMBER
 #define PUT_ERRNO PUT_NUMBER
 #define PUT_CHANGE PUT_NUMBER
+#define PUT_CONDITION PUT_NUMBER
 #define PUT_ROLE PUT_NUMBER
 #define PUT_ENUM(number, member) PUT_VARINT(o, number, (uint64_t)(int32_t)m->member)
 #define PUT_PEER(number, member) PUT_VARINT(o, number, (uint64_t)(m->member + 1))
@@ -374,6 +376,7 @@ static __attribute__((noinline)) struct zn_span take_status_bytes(struct zn_span
 #define READ_BOOL READ_NUMBER
 #define READ_ERRNO READ_NUMBER
 #define READ_CHANGE READ_NUMBER
+#define READ_CONDITION READ_NUMBER
 #define READ_ROLE READ_NUMBER
 #define READ_ENUM(number, member) READ_VARINT(number, member, TAKE_NUMBER(&in))
 #define READ_PEER(number, member) READ_VARINT(number, member, TAKE_NUMBER(&in) - 1)

@@ -2,6 +2,7 @@
 # src/meson.build explains the tags.
 sources = {
   'codec.c': [],
+  'condition.c': [],
   'function_quota.c': ['cold'],
   'log_protocol.c': [],
 }

@@ -74,7 +74,9 @@
     FIELD(FIXED64,     11, keys_hash)       \
     FIELD(NAMES,       12, unlisted)        \
     FIELD(NUMBER,      13, cluster_problem_code) \
-    FIELD(LONG_TEXT,   14, cluster_problem)
+    FIELD(LONG_TEXT,   14, cluster_problem) \
+    FIELD(NUMBER,      15, cluster_condition) \
+    FIELD(NUMBER,      16, cluster_condition_s)
 
 #define ZN_PEER_FIELDS(FIELD)               \
     FIELD(NAME,         1, name)            \

@@ -32,6 +32,7 @@
  * BOOL     bool                      a boolean         0 or 1
  * ERRNO    uint32_t                  its text, or ""   1 unless it is 0
  * CHANGE   enum zmqnet_change        its text          1 if it is COMPLETE
+ * CONDITION  uint64_t                its main cause
  * ROLE     enum zmqnet_role          its name
  * NAME     up to ZN_NAME_MAX         a string
  * NAMES    up to ZN_NAME_LIST_MAX    a string          1 unless it is empty
@@ -47,6 +48,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "mesh/wire/condition.h"
 #include "zmqnet.h"
 
 /* struct zmqnet_raft_status */
@@ -254,7 +256,13 @@
     X(NAMES, 88, crash_suspect, "crash_suspect", "log_crash_suspected",                            \
       "1 if a function was running when the previous process of this replica ended.")              \
     /* The replica has no data, and refuses calls until somebody creates, joins or restores. */    \
-    X(BOOL, 89, awaits_set_up, "awaits_set_up", NULL, NULL)
+    X(BOOL, 89, awaits_set_up, "awaits_set_up", NULL, NULL)                                        \
+    /* What the replica can do, as a sum: 1 vote, 2 store, 4 apply, 8 execute and 16 serve. */     \
+    X(NUMBER, 90, can, "can", NULL, NULL)                                                          \
+    /* The main cause that hinders the replica, such as "no_leader", or "fit". */                  \
+    X(CONDITION, 91, condition, "condition", NULL, NULL)                                           \
+    /* How long the condition has lasted. */                                                       \
+    X(NUMBER, 92, condition_s, "condition_s", NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \
@@ -367,26 +375,43 @@ static inline struct zn_fault_phrase zn_fault_phrase(const struct zmqnet_raft_st
     struct zn_fault_phrase phrase = {""};
     char *text = phrase.text;
     size_t max = sizeof phrase.text;
-    if (log->conflict)
+    const enum zn_condition_cause cause = zn_condition_find(log, ZN_CLASS_FAULT);
+    switch (cause) {
+    case ZN_CONDITION_NONE: break;
+    case ZN_CONDITION_CONFLICT:
         snprintf(text, max, "refuses calls because of an unrelated log");
-    else if (log->yielded)
-        snprintf(text, max, "has yielded to another log");
-    else if (log->disk_error != 0)
+        break;
+    case ZN_CONDITION_YIELDED: snprintf(text, max, "has yielded to another log"); break;
+    case ZN_CONDITION_DIRECTORY_REMOVED:
+    case ZN_CONDITION_DISK_OVERFLOWED:
+    case ZN_CONDITION_DISK_FAILED:
         snprintf(text, max, "disk error: %s", strerror((int)log->disk_error));
-    else if (log->replay_diverged_to != 0)
+        break;
+    case ZN_CONDITION_REPLAY_DIVERGED:
         snprintf(text, max, "replay diverged in entries %" PRIu64 "..%" PRIu64 "%s",
                  log->diverged_index, log->replay_diverged_to, ZN_SHARDS_PHRASE(log, diverged));
-    else if (log->diverged_index != 0)
+        break;
+    case ZN_CONDITION_DIVERGED:
+    case ZN_CONDITION_DISPUTED:
         snprintf(text, max, "diverged at entry %" PRIu64 "%s%s", log->diverged_index,
-                 log->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(log, diverged));
-    else if (log->stopped_index != 0)
-        snprintf(text, max, "cannot apply entry %" PRIu64 "%s", log->stopped_index,
-                 ZN_SHARDS_PHRASE(log, stopped));
-    else if (log->stuck[0] != '\0')
+                 cause == ZN_CONDITION_DISPUTED ? ", disputed" : "",
+                 ZN_SHARDS_PHRASE(log, diverged));
+        break;
+    case ZN_CONDITION_STOPPED_OUTDATED:
+    case ZN_CONDITION_CANNOT_APPLY:
+        if (log->stopped_index != 0)
+            snprintf(text, max, "cannot apply entry %" PRIu64 "%s", log->stopped_index,
+                     ZN_SHARDS_PHRASE(log, stopped));
+        else
+            snprintf(text, max, "stopped%s", ZN_SHARDS_PHRASE(log, stopped));
+        break;
+    case ZN_CONDITION_STUCK:
+    case ZN_CONDITION_SAVE_STUCK:
         snprintf(text, max, "stuck in `%s` for %" PRIu32 " s%s", log->stuck, log->stuck_s,
                  ZN_SHARDS_PHRASE(log, stuck));
-    else if (log->shards.stopped_n > 0)
-        snprintf(text, max, "stopped%s", ZN_SHARDS_PHRASE(log, stopped));
+        break;
+    default: snprintf(text, max, "%s", zn_condition_row(cause)->name); break;
+    }
     return phrase;
 }
 

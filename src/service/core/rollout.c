@@ -8,6 +8,7 @@
 
 #include "base/parse.h"
 #include "base/simulation.h"
+#include "mesh/wire/condition.h"
 
 #define RETRY_US (200 * ZN_MS)
 /* A longer gap between two turns means that the whole process was paused. */
@@ -20,6 +21,27 @@ const char *zn_standing_name(enum zn_release_standing standing)
     static const char *const texts[] = {ZN_STANDINGS(TEXT)};
 #undef TEXT
     return texts[standing];
+}
+
+uint64_t zn_standing_causes(enum zn_release_standing standing)
+{
+    switch (standing) {
+    case ZN_STANDING_STATELESS:
+    case ZN_STANDING_EXECUTING: break;
+    case ZN_STANDING_STARTING: return ZN_BECAUSE(RELEASE_STARTING);
+    case ZN_STANDING_INDEXING: return ZN_BECAUSE(INDEXING);
+    case ZN_STANDING_WAITING: return ZN_BECAUSE(AWAITS_MIGRATION);
+    case ZN_STANDING_MIGRATING: return ZN_BECAUSE(MIGRATING);
+    case ZN_STANDING_FAILED: return ZN_BECAUSE(MIGRATION_FAILED);
+    case ZN_STANDING_OUTDATED: return ZN_BECAUSE(OUTDATED);
+    case ZN_STANDING_REFUSED: return ZN_BECAUSE(RELEASE_REFUSED);
+    }
+    return 0;
+}
+
+bool zn_standing_is_misfit(enum zn_release_standing standing)
+{
+    return (zn_standing_causes(standing) & zn_condition_causes_of(ZN_CLASS_MISFIT)) != 0;
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }

@@ -57,6 +57,10 @@ enum zn_release_standing {
 };
 
 const char *zn_standing_name(enum zn_release_standing standing);
+/* Returns what the standing adds to the condition of the replica (mesh/wire/condition.h). */
+uint64_t zn_standing_causes(enum zn_release_standing standing);
+/* Returns whether waiting may not help such a release. */
+bool zn_standing_is_misfit(enum zn_release_standing standing);
 
 /* What the owner and the health report need to know. */
 struct zn_rollout_report {

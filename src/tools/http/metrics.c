@@ -58,6 +58,7 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
 #define GAUGE_ERRNO(value) ((value) != 0)
 #define GAUGE_CHANGE(value) ((value) == ZMQNET_CHANGE_COMPLETE)
 #define GAUGE_ROLE(value) 0
+#define GAUGE_CONDITION(value) 0
 #define GAUGE_NAME(value) 0
 #define GAUGE_NAMES(value) ((value)[0] != '\0')
 #define GAUGE_LONG_TEXT(value) 0

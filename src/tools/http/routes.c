@@ -39,21 +39,17 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
         zn_text_add(&line, "the replica is starting or stopping\n");
     else if (log && zn_fault_phrase(log).text[0] != '\0')
         zn_text_printf(&line, "%s\n", zn_fault_phrase(log).text);
-    else if (log && log->shards.count > 0 && log->shards.unavailable_n == log->shards.count)
-        zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards.count);
     else if (log && log->shards.unavailable_n > 0)
         zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards.unavailable_n,
                        log->shards.count);
-    else if (log && log->shards.count > 0)
-        zn_text_add(&line, "the shards placed on this replica have not caught up\n");
-    else if (ready && s->logs_n > 0 && !stores_a_log(s))
+    else if (log)
+        zn_text_printf(
+            &line, "%s\n",
+            zn_condition_text(zn_condition_main_cause(log->condition), "this replica").text);
+    else if (s->logs_n > 0 && !stores_a_log(s))
         zn_text_add(&line, "the replicas that store the replicated log are reachable\n");
-    else if (log && log->leader[0] == '\0')
-        zn_text_add(&line, "the replicated log has no leader\n");
-    else if (log && log->standing_reason[0] != '\0')
-        zn_text_printf(&line, "the release does not execute (%s)\n", log->standing);
     else if (s->logs_n > 0)
-        zn_text_printf(&line, "the replicated log has %scaught up\n", ready ? "" : "not ");
+        zn_text_add(&line, "the replicated log has caught up\n");
     else
         zn_text_printf(&line, "%zu/%zu replicas are reachable\n", reached, s->peers_n);
     return zn_http_respond(x, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,

@@ -24,6 +24,7 @@ struct zn_link_report {
 /* The connectivity matrix: one row per replica of the peers file. A replica reaches itself. */
 struct zn_connectivity {
     const zmqnet_peers *peers;
+    bool is_managed; /* the remedies are those for a managed cluster. The caller sets it */
     int n;
     const char *names[ZN_REPLICAS_MAX];
     struct zn_set answered; /* the replicas that have answered the status query themselves */

@@ -147,8 +147,8 @@ static void put_fix(const struct zn_connectivity *m, struct zn_text *out)
     if (zn_set_has(&m->lost, m->fix_to)) {
         /* Behind a proxy, no refusal follows the end of the last connection. */
         bool has_exited = cell->cause == ZMQNET_CAUSE_REFUSED || cell->cause == ZMQNET_CAUSE_LEFT;
-        const char *remedy = ZN_REMEDY(to, cell->cause);
-        if (cell->differs)
+        const char *remedy = ZN_REMEDY(to, cell->cause, m->is_managed);
+        if (cell->differs && !m->is_managed)
             remedy = "its peers file differs. Give it the same file as the other replicas, and "
                      "start it if it is down";
         else if (m->has_log && has_exited)
@@ -160,7 +160,7 @@ static void put_fix(const struct zn_connectivity *m, struct zn_text *out)
     zn_text_printf(out, "fix first: %s -> %s", from, to);
     put_cause(cell->endpoint, cell->cause, out);
     if (cell->cause == ZMQNET_CAUSE_UNLISTED)
-        zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause));
+        zn_text_printf(out, ": %s", ZN_REMEDY(to, cell->cause, m->is_managed));
     zn_text_add(out, "\n");
 }
 

@@ -78,7 +78,7 @@ static void choose_hint(const zmqnet_receipt *r, const char *via, char hint[ZN_H
         if (r->status == ZMQNET_EFULL || is_transient(r->cause))
             text = "send again later";
         else if (name[0] != '\0')
-            text = zn_remedy(name, r->cause, remedy);
+            text = zn_remedy(name, r->cause, false, remedy);
         if (text[0] == '\0')
             text = "to find the cause, run: zmqnet status";
         snprintf(hint, ZN_HINT_MAX, "nothing was delivered. %c%s", toupper((unsigned char)text[0]),

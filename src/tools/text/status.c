@@ -23,6 +23,7 @@ const struct zmqnet_raft_status *zn_status_unready(const zmqnet_status *status)
 #define JSON_ERRNO(key, value) JSON_NAME(key, (value) != 0 ? strerror((int)(value)) : "")
 #define JSON_CHANGE(key, value) JSON_NAME(key, zmqnet_change_text(value))
 #define JSON_ROLE(key, value) JSON_NAME(key, zmqnet_role_name(value))
+#define JSON_CONDITION(key, value) JSON_NAME(key, zmqnet_condition_name(value))
 #define JSON_MEMBERS(key, value) members_json(key, value, from->members_n, out)
 #define JSON_FUNCTIONS(key, value) functions_json(key, value, from->functions_n, out)
 
@@ -134,9 +135,10 @@ void zn_health_json(const zmqnet_health *health, struct zn_text *out)
     zn_json_add(out, "],'problems':[");
     for (size_t i = 0; i < health->problems_n; i++) {
         const struct zmqnet_problem *p = zmqnet_health_problem(health, i);
-        zn_json_add(
-            out, "{'code':%s,'machine':%s,'log':%s,'needs_person':%hhd,'text':%s,'remedy':%s}",
-            zmqnet_problem_name(p->code), p->machine, p->log, p->needs_person, p->text, p->remedy);
+        zn_json_add(out, "{'code':%s,'machine':%s,'log':%s,'needs_person':%hhd,'text':%s",
+                    zmqnet_problem_name(p->code), p->machine, p->log, p->needs_person, p->text);
+        zn_json_add(out, "'remedy':%s,'action':%s,'fallback':%s}", p->remedy,
+                    zmqnet_action_name(p->action), zmqnet_action_name(p->fallback));
     }
     zn_json_add(out, "]");
 }

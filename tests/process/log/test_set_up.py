@@ -147,7 +147,7 @@ def test_the_service_manager_hears_that_the_replica_waits():
         manager.settimeout(60)
         log.environment["NOTIFY_SOCKET"] = str(log.dir / "notify")
         log.spawn_replicas("alpha", args=REACHABLE)
-        while not manager.recv(1024).startswith(b"READY=1\nSTATUS=not set up"):
+        while not manager.recv(1024).startswith(b"READY=1\nSTATUS=this machine has no data"):
             pass
         assert create(log, "alpha").code == 0
         assert manager.recv(1024) == b"STATUS="

@@ -30,8 +30,10 @@ from .values import Json, Mismatch, from_text, text_of
 class Report(typing.NamedTuple):
     """A struct zn_rollout_report."""
 
-    standing: str
     data_version: int
+    executes: bool
+    has_failed: bool  # its migration has
+    is_misfit: bool  # the release does not fit the data, and waiting may not change that
     is_ready: bool
     is_fatal: bool
     why: str

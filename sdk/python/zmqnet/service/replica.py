@@ -40,7 +40,6 @@ RESTART_SECONDS = 10.0  # how long a client without a peers file waits for the l
 RESTART_POLL_SECONDS = 0.05
 STARTING = "the service is starting"
 JOINING = "this machine is joining its cluster"
-UNFIT = ("failed", "refused", "outdated")  # the standings that waiting may not change
 
 
 @dataclasses.dataclass
@@ -270,7 +269,7 @@ class RunningReplica:
         """Those about the replica in struct zn_worker_facts."""
         services = self.services.items()
         is_fatal = any(service.report.is_fatal for _, service in services)
-        schemas = {n: s.schema for n, s in services if s.schema and s.report.standing not in UNFIT}
+        schemas = {n: s.schema for n, s in services if s.schema and not s.report.is_misfit}
         named = self.state, self.replica.name, json.dumps(schemas)
         return self.is_ready, bool(self.why_unfit()), is_fatal, *named
 
@@ -295,7 +294,7 @@ class RunningReplica:
     def why_unfit(self) -> str:
         """Returns "" unless a release has been refused, is outdated, or has failed to migrate."""
         reports = sorted((s.report for s in self.services.values()), key=lambda r: not r.is_fatal)
-        return next((report.why for report in reports if report.standing in UNFIT), "")
+        return next((report.why for report in reports if report.is_misfit), "")
 
     def _check_readiness(self) -> None:
         """The log of a new service starts only when all replicas have opened it. The replica must
@@ -433,8 +432,8 @@ class RunningService:
     def _report_problem(self) -> None:
         """A log has room for one problem of its program, so this chooses the most important one."""
         if self._is_importing():
-            text, code = IMPORTING, lib.PROBLEM_PROGRAM
+            text, cause = IMPORTING, lib.CONDITION_IMPORTING
         else:
-            text, code = self._executor.quarantine.problem(), lib.PROBLEM_QUERY_SUSPENDED
+            text, cause = self._executor.quarantine.problem(), lib.CONDITION_QUERY_SUSPENDED
         with locked():
-            self.log._raft.set_problem(text.encode(), code)
+            self.log._raft.set_problem(text.encode(), cause)

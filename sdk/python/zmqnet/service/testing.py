@@ -170,9 +170,9 @@ class Sandbox[S]:
         self._indexed_bytes = release.indexed_bytes
         if isinstance(release.last_error, KeyboardInterrupt):
             raise release.last_error
-        if report.standing == "failed":
+        if report.has_failed:
             raise Failed(report.why) from release.last_error
-        if report.standing != "executing":
+        if not report.executes:
             raise Error(report.why, lib.ECONFIG) from release.last_error
 
     def _run_task(self, order: Order, ignores_failure: bool) -> None:

@@ -164,7 +164,7 @@ static struct zn_bitmap find_missing(const struct zn_shards *shards)
 }
 
 /* By the two rules in shard_map.h. */
-static enum zn_unready judge_readiness(struct zn_shards *shards)
+static enum zn_condition_cause judge_readiness(struct zn_shards *shards)
 {
     struct zn_shard_map *map = &shards->map;
     const struct zn_bitmap usable = find_usable(shards);
@@ -176,15 +176,13 @@ static enum zn_unready judge_readiness(struct zn_shards *shards)
         map->grace_end_us = shards->actor.now_us + GRACE_US;
 
     if (!shards->bootstrap.may_run)
-        return ZN_UNREADY_NO_ROLE;
-    if (shards->bootstrap.rules.is_in_conflict)
-        return ZN_UNREADY_CONFLICT;
+        return ZN_CONDITION_NO_ROLE;
     if (!are_most_usable)
-        return ZN_UNREADY_SHARDS_UNAVAILABLE;
+        return ZN_CONDITION_SHARDS_UNAVAILABLE;
     bool do_all_work = usable_n == shards->log->groups_n && zn_bitmap_is_empty(&missing);
     if (!shards->board.was_ever_ready && !do_all_work && shards->actor.now_us < map->grace_end_us)
-        return ZN_UNREADY_SHARDS_STARTING;
-    return ZN_READY;
+        return ZN_CONDITION_BEHIND;
+    return ZN_CONDITION_NONE;
 }
 
 void zn_shard_map_sum_up(struct zn_shards *shards)
@@ -217,7 +215,7 @@ void zn_shard_map_sum_up(struct zn_shards *shards)
         map->without_listed_voter = zn_bitmap_minus(&map->without_listed_voter, &confirmed);
         map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
     }
-    map->readiness = judge_readiness(shards);
+    map->hindrance = judge_readiness(shards);
 }
 
 static bool has(const struct zn_shards *shards, int slot, enum zn_shard_set set, uint32_t number)

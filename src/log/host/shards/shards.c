@@ -196,7 +196,7 @@ static struct zn_shards *new_shards(struct zn_log *log, zmqnet_node *node)
     for (uint32_t number = 0; number < log->groups_n; number++)
         zn_bitmap_put(&shards->numbers, (int)number, true);
     shards->roster.log_name = log->options.name;
-    shards->map.readiness = ZN_UNREADY_NO_ROLE;
+    shards->map.hindrance = ZN_CONDITION_NO_ROLE;
     shards->heartbeats.roster = &shards->roster;
     zn_board_open(&shards->board, &log->options);
     const struct zn_applier_options options = {.calls = &shards->calls, .events = &log->events};
@@ -396,22 +396,34 @@ static int disk_error(const struct zn_shards *shards)
     return zn_logstore_error(store, shards->actor.now_us);
 }
 
+/* The fault of a shard is a cause, but it does not limit what the replica can do in the other
+ * shards. */
+static struct zn_condition classify(const struct zn_shards *shards,
+                                    const struct zmqnet_raft_status *status)
+{
+    constexpr uint64_t OF_LOG =
+        ZN_BECAUSE(YIELDED) | ZN_BECAUSE(CONFLICT) | ZN_BECAUSE(SHORT_OF_SPACE);
+    struct zn_condition condition = {zn_condition_causes_in(status), ZN_CAN_ALL};
+    ZN_EACH_CAUSE (cause, condition.causes & OF_LOG)
+        zn_condition_add(&condition, cause);
+    if (shards->map.hindrance != ZN_CONDITION_NONE)
+        zn_condition_add(&condition, shards->map.hindrance);
+    if (status->disk_error != 0)
+        zn_condition_add(&condition, zn_condition_of_disk_error((int)status->disk_error));
+    if (shards->calls.view.is_stopped || shards->is_stopping)
+        zn_condition_add(&condition, ZN_CONDITION_STOPPING);
+    return condition;
+}
+
 static void publish_status(struct zn_shards *shards)
 {
     const struct zmqnet_raft_options *options = &shards->log->options;
     bool is_stopped = shards->calls.view.is_stopped;
     int error = disk_error(shards);
-    enum zn_unready readiness = error != 0 ? ZN_UNREADY_DISK : shards->map.readiness;
-    if (is_stopped || shards->is_stopping)
-        readiness = ZN_UNREADY_STOPPED;
-    else
-        zn_board_log_readiness(&shards->board, &shards->actor, readiness);
-
     struct zmqnet_raft_status status = {
         .name = options->name,
         .program = options->program,
         .announced_version = options->announced_version,
-        .ready = readiness == ZN_READY,
         .disk_bytes = zn_logstore_status(shards->store).used_bytes,
         .disk_error = (uint32_t)error,
         .short_of_space = zn_logstore_is_short_of_space(shards->store),
@@ -432,9 +444,12 @@ static void publish_status(struct zn_shards *shards)
     if (!is_stopped)
         zn_board_log_stuck(&shards->board, &shards->actor, &status);
     zn_summary_add_faults(shards, &status);
-    if (readiness != ZN_UNREADY_STOPPED)
+    zn_condition_put(&status, classify(shards, &status));
+    if (!is_stopped && !shards->is_stopping) {
+        zn_board_log_readiness(&shards->board, &shards->actor, zn_condition_of(&status));
         zn_summary_log(shards, &status);
-    zn_board_publish(&shards->board, &status);
+    }
+    zn_board_publish(&shards->board, &status, shards->actor.now_us);
 }
 
 /* ---- the turn ---- */

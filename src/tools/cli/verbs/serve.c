@@ -68,10 +68,10 @@ struct server {
     zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
-    bool started_in_conflict, awaited_set_up; /* belong to the log's callbacks */
-    bool may_await_set_up;                    /* under a peers file; constant while the node runs */
+    bool may_await_set_up; /* under a peers file; constant while the node runs */
     /* Since when the ready line has waited only for a majority, or 0. Main thread. */
     uint64_t patient_since_us;
+    uint64_t notified; /* the causes of which the service manager knows. Main thread */
 
     /* Shared by all threads. out.wake_fd wakes the main thread after a change. */
     atomic_bool is_polled; /* the main thread decides when the ready line is due */
@@ -304,26 +304,10 @@ static void log_raft_event(struct server *s, const struct zmqnet_raft_event *eve
     log_event(s, level_of(event->kind), id, event->text);
 }
 
-/* A service manager would kill a replica that never finishes its start. */
-static void notify_of_set_up(struct server *s, enum zmqnet_raft_event_kind kind)
-{
-    struct zmqnet_raft_status log = {0};
-    if (kind == ZMQNET_RAFT_EVENT_WAITING)
-        zmqnet_raft_status_get(s->raft, &log, sizeof log);
-    if (log.awaits_set_up)
-        zn_notify("READY=1\nSTATUS=not set up: there is no data. Run `zmqnet status`");
-    else if (s->awaited_set_up)
-        zn_notify("STATUS=");
-    s->awaited_set_up = log.awaits_set_up;
-}
-
 static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct server *s = arg;
-    if (event->kind == ZMQNET_RAFT_EVENT_RECOVERED && s->started_in_conflict)
-        put_ready(s);
     if (!event->fatal) {
-        notify_of_set_up(s, event->kind);
         log_raft_event(s, event);
         return;
     }
@@ -341,9 +325,7 @@ static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
 static void on_first_read(int status, void *arg)
 {
     struct server *s = arg;
-    if (status == ZMQNET_ECONFLICT) {
-        s->started_in_conflict = true;
-    } else if (status != ZMQNET_ECLOSED && s->may_await_set_up) {
+    if (status == ZMQNET_ECONFLICT || (status != ZMQNET_ECLOSED && s->may_await_set_up)) {
         s->is_polled = true;
         eventfd_write(s->out.wake_fd, 1);
     } else if (status != ZMQNET_ECLOSED) {
@@ -559,6 +541,21 @@ static bool has_its_role(const struct server *s, const struct zmqnet_raft_status
     return has_it;
 }
 
+/* A service manager would kill a replica that never finishes its start. But a replica that waits
+ * for a person must keep running, so that it can report its state, and can be backed up or
+ * joined. */
+static void notify_of_causes(struct server *s, uint64_t causes)
+{
+    char state[sizeof(struct zn_condition_text) + 64] = "STATUS=";
+    if (causes == s->notified)
+        return;
+    if (causes != 0)
+        snprintf(state, sizeof state, "READY=1\nSTATUS=%s. Run `zmqnet status`",
+                 zn_condition_text(zn_condition_main_cause(causes), "this machine").text);
+    zn_notify(state);
+    s->notified = causes;
+}
+
 /* A replica that has joined or has been set up is ready when its log works, or if no majority has
  * answered in time. Returns when to look again. */
 static uint64_t poll_readiness(struct server *s)
@@ -569,17 +566,15 @@ static uint64_t poll_readiness(struct server *s)
     if (!s->is_polled || zmqnet_cluster_check(s->node, &state, NULL) != 0)
         return UINT64_MAX;
     zmqnet_raft_status_get(s->raft, &log, sizeof log);
-    if (state == ZMQNET_CLUSTER_FENCED) {
-        /* A service manager would kill a machine that never finishes its start. A fenced machine
-         * must keep running, so that it can report its state, and can join again. */
-        zn_notify("READY=1\nSTATUS=fenced: this machine needs a new token");
-        s->is_polled = false;
-        return UINT64_MAX;
-    }
-    const bool awaits_set_up = state == ZMQNET_CLUSTER_NOT_SET_UP || log.awaits_set_up;
-    if (state == ZMQNET_CLUSTER_JOINING || awaits_set_up) {
+    uint64_t causes = log.condition & (ZN_BECAUSE(CONFLICT) | ZN_BECAUSE(NOT_SET_UP));
+    if (state == ZMQNET_CLUSTER_FENCED)
+        causes = ZN_BECAUSE(REMOVED);
+    else if (state == ZMQNET_CLUSTER_NOT_SET_UP)
+        causes = ZN_BECAUSE(NOT_SET_UP);
+    notify_of_causes(s, causes);
+    if (state == ZMQNET_CLUSTER_JOINING || causes != 0) {
         s->patient_since_us = 0;
-        return now_us + (awaits_set_up ? SET_UP_POLL_MS : READINESS_POLL_MS) * ZN_MS;
+        return now_us + (causes != 0 ? SET_UP_POLL_MS : READINESS_POLL_MS) * ZN_MS;
     }
     if (s->patient_since_us == 0)
         s->patient_since_us = now_us;

@@ -15,6 +15,7 @@
 
 #include "log/admin/diagnosis.h"
 #include "log/admin/findings.h"
+#include "mesh/peers/managed.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"
 #include "tools/cli/views/log.h"
@@ -199,6 +200,7 @@ static int status_of_all(const struct zn_views *v, const zmqnet_health *health)
     struct zn_text out = {0};
     static struct zn_connectivity m; /* too large for the stack */
     zn_connectivity_init(&m, v->peers);
+    m.is_managed = zn_peers_is_managed(v->peers);
     for (size_t i = 0; i < v->n; i++)
         if (strcmp(v->views[i].state, "unknown") == 0)
             zn_set_add(&m.silent, (int)i);

@@ -81,7 +81,7 @@ static bool has_failed_release(const struct zn_survey *survey)
     size_t n = zn_survey_logs(survey, reports);
     for (size_t i = 0; i < n; i++)
         ZN_SURVEY_EACH (&reports[i], name, own)
-            if (zn_survey_stands(own, "failed") || zn_survey_stands(own, "refused"))
+            if (own->condition & (ZN_BECAUSE(MIGRATION_FAILED) | ZN_BECAUSE(RELEASE_REFUSED)))
                 return true;
     return false;
 }
@@ -157,11 +157,11 @@ static void warn_of_releases(const struct zn_survey *survey)
     size_t n = zn_survey_logs(survey, reports);
     for (size_t i = 0; i < n; i++)
         ZN_SURVEY_EACH (&reports[i], name, own)
-            if (zn_survey_stands(own, "outdated"))
+            if (own->condition & (ZN_BECAUSE(OUTDATED) | ZN_BECAUSE(STOPPED_OUTDATED)))
                 zn_output_warn("warning: %s has not been upgraded yet, so it cannot take over the "
                                "writes of %s",
                                name, own->program);
-            else if (!zn_survey_may_execute(own))
+            else if (zn_condition_of_release(own) != ZN_CONDITION_NONE)
                 zn_output_warn("warning: the release of %s at %s does not execute: %s",
                                own->program, name, own->standing_reason);
 }

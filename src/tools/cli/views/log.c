@@ -27,13 +27,15 @@ static const char *state_name(const struct zn_survey_log *r, struct zmqnet_raft_
         return "learner";
     if (log->ready)
         return "ready";
-    if (zn_survey_is_held_back(r, member.name))
-        return "not ready";
-    if (log->recovering)
-        return "recovering";
-    if (log->leader[0] == '\0')
-        return "knows no leader";
-    return "catching up";
+    switch (zn_condition_find(log, ZN_CLASS_PROGRESS)) {
+    case ZN_CONDITION_REJOINING: return "recovering";
+    case ZN_CONDITION_NO_LEADER: return "knows no leader";
+    case ZN_CONDITION_NOT_SET_UP: return "not set up";
+    case ZN_CONDITION_STOPPING: return "stopping";
+    case ZN_CONDITION_NO_ROLE:
+    case ZN_CONDITION_BEHIND: return "catching up";
+    default: return "not ready";
+    }
 }
 
 /* As far as any replica knows. */
@@ -61,6 +63,9 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
                     struct zn_text *out)
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, member.name);
+    const uint64_t of_release = zn_condition_causes_of(ZN_CLASS_RELEASE) |
+                                zn_condition_causes_of(ZN_CLASS_MISFIT) |
+                                ZN_BECAUSE(STOPPED_OUTDATED);
     zn_text_printf(out, "  %s", member.name);
     put_index(highest_match_index(r, member.name), out);
     if (own != NULL) {
@@ -69,7 +74,8 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
                        ZN_DURATION(own->sync_p99_us));
         if (!put_fault(own, out))
             zn_text_add(out, state_name(r, member));
-        if (!zn_survey_may_execute(own) || zn_survey_is_held_back(r, member.name))
+        if ((own->condition & ~ZN_BECAUSE(RELEASE_STARTING) & of_release) ||
+            zn_condition_is_held_back(own))
             zn_text_printf(out, ", release: %s", own->standing);
         char progress[ZN_SURVEY_TEXT_MAX] = "";
         zn_survey_add_progress(member, progress);
@@ -172,7 +178,7 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
     struct zn_text fault = {0};
     if (put_fault(own, &fault))
         zn_text_printf(out, "; %s", zn_text_string(&fault));
-    else if (!own->ready && own->shards.unavailable_n * 2 >= own->shards.count)
+    else if (own->condition & ZN_BECAUSE(SHARDS_UNAVAILABLE))
         zn_text_add(out, "; reaches too few shards");
     else if (own->shards.working_n < own->shards.held_n)
         zn_text_printf(out, "; ready in %u of its shards", own->shards.working_n);
@@ -206,7 +212,8 @@ static bool put_unrelated(const struct zn_survey_log *r, struct zn_text *out)
     bool has_any = false;
     for (size_t i = 0; i < r->survey->n; i++) {
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
-        has_any |= own != NULL && (own->conflict || own->unrelated[0] != '\0');
+        has_any |=
+            own != NULL && ((own->condition & ZN_BECAUSE(CONFLICT)) || own->unrelated[0] != '\0');
     }
     if (!has_any)
         return false;

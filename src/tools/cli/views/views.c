@@ -12,6 +12,7 @@
 
 #include <assert.h>
 
+#include "mesh/peers/managed.h"
 #include "os/clock.h"
 #include "tools/text/status.h"
 
@@ -118,7 +119,7 @@ static void classify(const struct zn_views *v, struct zn_view *view, bool timed_
 int zn_view_report(const struct zn_views *v, const struct zn_view *view)
 {
     const char *name = view->replica->name;
-    const char *hint = ZN_REMEDY(name, view->cause);
+    const char *hint = ZN_REMEDY(name, view->cause, zn_peers_is_managed(v->peers));
     if (view->code == ZMQNET_EUNKNOWN)
         hint = "the replica accepted the connection but did not answer. If its process is "
                "suspended, resume it with kill -CONT";

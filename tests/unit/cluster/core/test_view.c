@@ -4,6 +4,7 @@
 
 #include "cluster/core/view.h"
 #include "cluster_driver.h"
+#include "mesh/wire/status_fields.h"
 
 static struct zn_document document;
 static struct zn_cluster_view view;
@@ -71,6 +72,7 @@ static struct zmqnet_raft_status healthy(void)
                                        .program = "licences",
                                        .leader = "m0",
                                        .standing = "executing",
+                                       .uses_core = true,
                                        .ready = true,
                                        .term = 5,
                                        .last_index = 10,
@@ -91,8 +93,11 @@ static void add(size_t machine, json_t *reports)
 
 static void add_status(size_t machine, const struct zmqnet_raft_status *log)
 {
+    struct zmqnet_raft_status classified = *log;
+    zn_status_default_strings(&classified);
+    zn_condition_derive(&(zmqnet_status){.logs = &classified, .logs_n = 1});
     add(machine,
-        json_pack("[o]", zn_view_write_report(document.machines[machine].name, log, 9, 0)));
+        json_pack("[o]", zn_view_write_report(document.machines[machine].name, &classified, 9, 0)));
 }
 
 /* Returns the view of a log for which only m0 has reported. */

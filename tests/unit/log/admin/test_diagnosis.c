@@ -101,14 +101,20 @@ static void lose_leader(uint32_t seconds_ago)
     }
 }
 
-/* Returns the codes of the report, each with a "!" if it needs a person. */
+/* Returns the codes of the report, each with a "!" if it needs a person. A replica without a
+ * condition is treated as one of 0.5.0. The conditions are cleared afterwards. */
 static const char *diagnose(const char *log)
 {
     static char codes[ZN_HEALTH_PROBLEMS_MAX * 32];
     char *at = codes;
     *at = '\0';
     zmqnet_health_free(&c.health);
+    for (size_t i = 0; i < c.n; i++)
+        zn_condition_derive(&c.statuses[i]);
     assert_int_equal(zn_diagnose(&c.survey, log, &c.health), 0);
+    for (size_t i = 0; i < c.n; i++)
+        for (size_t k = 0; k < LOGS; k++)
+            c.logs[i][k].condition = c.logs[i][k].can = c.logs[i][k].condition_s = 0;
     for (size_t i = 0; i < c.health->problems_n; i++) {
         const struct zmqnet_problem *p = zmqnet_health_problem(c.health, i);
         at += snprintf(at, 32, "%s%s%s", i ? " " : "", zmqnet_problem_name(p->code),

@@ -31,9 +31,11 @@ static void begin(void)
     after(0, 1, 10, 10);
 }
 
-static void assert_health(enum zn_unready readiness, bool is_serving)
+static void assert_health(uint64_t causes, bool is_serving)
 {
-    assert_int_equal(zn_health_readiness(&health, &roster, &facts), readiness);
+    const struct zn_condition condition = zn_health_classify(&health, &roster, &facts);
+    assert_int_equal(condition.causes, causes);
+    assert_int_equal((condition.can & ZMQNET_CAN_SERVE) != 0, causes == 0);
     assert_int_equal(zn_health_is_serving(&health, &facts), is_serving);
 }
 
@@ -48,18 +50,18 @@ TEST(an_election_alone_changes_nothing)
 {
     begin();
     after(ZN_RAFT_ELECTION_US, 0, 10, 10);
-    assert_health(ZN_READY, true);
+    assert_health(0, true);
     after(ZN_RAFT_ELECTION_US, 0, 10, 10);
-    assert_health(ZN_UNREADY_NO_LEADER, false);
+    assert_health(ZN_BECAUSE(NO_LEADER), false);
 }
 
 TEST(a_slow_replica_is_not_ready_but_serves)
 {
     begin();
     after(2 * ZN_RAFT_ELECTION_US, 1, 20, 11);
-    assert_health(ZN_READY, true);
+    assert_health(0, true);
     after(2 * ZN_RAFT_ELECTION_US, 1, 30, 12);
-    assert_health(ZN_UNREADY_BEHIND, true);
+    assert_health(ZN_BECAUSE(BEHIND), true);
 }
 
 TEST(a_diverged_replica_keeps_saying_that_it_is_impaired)
@@ -67,7 +69,8 @@ TEST(a_diverged_replica_keeps_saying_that_it_is_impaired)
     begin();
     assert_false(is_report_due());
     facts.is_diverged = true;
-    assert_health(ZN_UNREADY_DIVERGED, false);
+    facts.causes = ZN_BECAUSE(DIVERGED);
+    assert_health(ZN_BECAUSE(DIVERGED), false);
     assert_true(is_report_due());
     assert_false(is_report_due());
     facts.now_us += ZN_RAFT_REPORT_US;
@@ -93,10 +96,12 @@ TEST(a_replica_is_impaired_while_a_callback_is_stuck)
 {
     begin();
     facts.is_stuck = true;
-    assert_health(ZN_UNREADY_STUCK, false);
+    facts.causes = ZN_BECAUSE(STUCK);
+    assert_health(ZN_BECAUSE(STUCK), false);
     assert_true(health_report().is_impaired);
     facts.is_stuck = false;
-    assert_health(ZN_READY, true);
+    facts.causes = 0;
+    assert_health(0, true);
     assert_false(health_report().is_impaired);
 }
 
@@ -107,9 +112,9 @@ TEST(a_backlog_counts_only_against_a_member_that_is_far_less_behind)
     zn_health_receive(&health, 1, (struct zn_health_report){.backlog_us = 5 * ZN_SECOND},
                       facts.now_us + ZN_SECOND);
     after(2 * ZN_RAFT_ELECTION_US, 1, 30, 12);
-    assert_health(ZN_READY, true);
+    assert_health(0, true);
     after(2 * ZN_RAFT_ELECTION_US, 1, 40, 13);
-    assert_health(ZN_UNREADY_BEHIND, true);
+    assert_health(ZN_BECAUSE(BEHIND), true);
 }
 
 TEST(a_replay_is_reported_until_it_ends)
@@ -120,7 +125,7 @@ TEST(a_replay_is_reported_until_it_ends)
     after(0, 1, 1, 0); /* a new leader does not know the commit index */
     for (uint64_t applied = 0; applied <= 3000; applied += 100) {
         after(ZN_SECOND, 1, 5000, applied);
-        assert_health(ZN_UNREADY_BEHIND, false);
+        assert_health(ZN_BECAUSE(BEHIND), false);
         assert_true(is_report_due());
     }
     assert_in_range(health_report().backlog_us, 19 * ZN_SECOND, 21 * ZN_SECOND);
@@ -157,7 +162,8 @@ TEST(a_release_that_cannot_execute_is_not_ready_but_serves_and_reports_each_pref
 {
     begin();
     facts.is_release_unready = true;
-    assert_health(ZN_UNREADY_RELEASE, true);
+    facts.causes = ZN_BECAUSE(OUTDATED);
+    assert_health(ZN_BECAUSE(OUTDATED), true);
     for (facts.preference = -2; facts.preference <= 1; facts.preference++) {
         assert_false(health_report().is_impaired);
         assert_true(is_report_due());
