@@ -258,10 +258,8 @@ def test_monitoring_names_metrics_that_exist(reader):
 
 def test_runbook_has_an_entry_for_each_alert():
     alerts = re.findall(r"- alert: (\w+)", (env.ROOT / "deploy/alerts.yml").read_text())
-    assert re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == [
-        *alerts,
-        "Problem codes",
-    ]
+    runbook = (env.ROOT / "docs/guides/runbook.md").read_text()
+    assert sorted(re.findall(r"^(?:### |\| `)(Zmqnet\w+)", runbook, re.M)) == sorted(alerts)
 
 
 @pytest.mark.limit(120)

@@ -231,7 +231,8 @@ static void summarize(struct zn_findings *findings)
         return;
     }
     if (health->verdict == ZMQNET_VERDICT_DEGRADED)
-        append(summary, max, "Writes continue%s.",
+        append(summary, max, "%s%s.",
+               findings->has_no_log ? "Messages still reach a majority" : "Writes continue",
                health->may_fail_n == 0 && health->members_n > 1
                    ? ", but another failure may stop them"
                    : "");

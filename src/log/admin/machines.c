@@ -39,8 +39,11 @@ static void advise_on_cause(struct zn_findings *f, const char *name, const char 
     const char *advice = zn_remedy(name, cause, f->is_managed, buffer);
     if (advice[0] == '\0')
         advice = zn_remedy(name, ZMQNET_CAUSE_TIMEOUT, f->is_managed, buffer);
-    ZN_ADVISE(f, "The connection to %s fails: %s. %c%s.", endpoint,
-              zmqnet_cause_text(cause != ZMQNET_CAUSE_NONE ? cause : ZMQNET_CAUSE_NO_ANSWER),
+    const char *why =
+        zmqnet_cause_text(cause != ZMQNET_CAUSE_NONE ? cause : ZMQNET_CAUSE_NO_ANSWER);
+    if (f->is_managed && (cause == ZMQNET_CAUSE_UNLISTED || cause == ZMQNET_CAUSE_REMOVED))
+        why = "one side does not count the other as a machine of the cluster";
+    ZN_ADVISE(f, "The connection to %s fails: %s. %c%s.", endpoint, why,
               toupper((unsigned char)advice[0]), advice + 1);
 }
 
@@ -91,7 +94,7 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     advise_on_cause(f, name, endpoint, cause);
     if (!may_replace)
         return;
-    if (f->is_managed || replica->role != ZMQNET_ROLE_NONE)
+    if (f->is_managed || (replica->role != ZMQNET_ROLE_NONE && !f->has_no_log))
         zn_findings_advise_replacing(f, "If it has lost its data, or is lost for good", name);
     ZN_IF_LOST(f, REPLACE);
 }

@@ -431,11 +431,16 @@ size_t zn_outage_check_mesh(struct zn_findings *f, const struct zn_survey *surve
 {
     size_t of_n = zmqnet_peers_count(survey->peers);
     size_t reached_n = 0;
+    f->has_no_log = true;
     for (size_t i = 0; i < survey->n; i++)
         if (survey->asked[i].status && zn_status_reached(survey->asked[i].status) > reached_n)
             reached_n = zn_status_reached(survey->asked[i].status);
     if (reached_n > of_n / 2)
         return (reached_n < of_n ? reached_n : of_n) - (of_n / 2 + 1);
-    zn_outage_no_majority(f, reached_n, of_n, false);
+    ZN_FOUND(f, NO_MAJORITY, FIX_CAUSES, "", true,
+             "Messages cannot reach a majority, because only %zu of %zu machines %s working, and "
+             "%zu are needed.",
+             reached_n, of_n, reached_n == 1 ? "is" : "are", of_n / 2 + 1);
+    ZN_ADVISE(f, "Start the other replicas, or repair the network between them.");
     return 0;
 }

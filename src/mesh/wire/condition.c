@@ -247,9 +247,9 @@ static uint64_t derive_progress(const struct zmqnet_raft_status *log, uint64_t c
         return ZN_BECAUSE(REJOINING);
     if (log->leader[0] == '\0')
         return ZN_BECAUSE(NO_LEADER);
-    const bool has_started = log->data_version != 0 && log->applied_index >= log->commit_index;
-    const bool is_explained = causes & ZN_BECAUSE(RELEASE_STARTING)
-                                  ? has_started
+    const bool has_all = log->applied_index >= log->commit_index;
+    const bool is_explained = causes & (ZN_BECAUSE(RELEASE_STARTING) | ZN_BECAUSE(OUTDATED))
+                                  ? has_all && log->data_version != 0
                                   : (causes & ~zn_condition_causes_of(ZN_CLASS_WARNING)) != 0;
     return is_explained ? 0 : ZN_BECAUSE(BEHIND);
 }

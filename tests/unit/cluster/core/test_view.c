@@ -4,7 +4,7 @@
 
 #include "cluster/core/view.h"
 #include "cluster_driver.h"
-#include "mesh/wire/status_fields.h"
+#include "mesh/wire/condition.h"
 
 static struct zn_document document;
 static struct zn_cluster_view view;
@@ -71,7 +71,7 @@ static struct zmqnet_raft_status healthy(void)
     return (struct zmqnet_raft_status){.name = "seats",
                                        .program = "licences",
                                        .leader = "m0",
-                                       .standing = "executing",
+                                       .can = ZN_CAN_ALL,
                                        .uses_core = true,
                                        .ready = true,
                                        .term = 5,
@@ -93,11 +93,8 @@ static void add(size_t machine, json_t *reports)
 
 static void add_status(size_t machine, const struct zmqnet_raft_status *log)
 {
-    struct zmqnet_raft_status classified = *log;
-    zn_status_default_strings(&classified);
-    zn_condition_derive(&(zmqnet_status){.logs = &classified, .logs_n = 1});
     add(machine,
-        json_pack("[o]", zn_view_write_report(document.machines[machine].name, &classified, 9, 0)));
+        json_pack("[o]", zn_view_write_report(document.machines[machine].name, log, 9, 0)));
 }
 
 /* Returns the view of a log for which only m0 has reported. */
@@ -123,23 +120,22 @@ TEST(the_report_of_a_leader_describes_its_log)
 
 TEST(a_machine_that_is_not_ready_has_caught_up_only_if_nothing_is_wrong)
 {
-    struct zmqnet_raft_status starting = healthy(), logs[8];
-    starting.ready = false;
-    starting.standing = "starting";
-    assert_true(view_of(starting).caught_up && !view_of(starting).executing);
-    for (size_t i = 0; i < 8; i++)
-        logs[i] = starting;
-    logs[0].standing = "refused";
-    logs[1].leader = "";
-    logs[2].recovering = true;
-    logs[3].disk_error = 5;
-    logs[4].stopped_index = 3;
-    logs[5].diverged = true;
-    logs[6].commit_index = logs[6].applied_index = 0;
-    logs[7].applied_index = 9;
-    for (size_t i = 0; i < 8; i++) {
-        assert_false(view_of(logs[i]).caught_up);
-        assert_int_equal(view_of(logs[i]).intact, i != 2);
+    static const enum zn_condition_cause causes[] = {
+        ZN_CONDITION_RELEASE_REFUSED, ZN_CONDITION_NO_LEADER,    ZN_CONDITION_REJOINING,
+        ZN_CONDITION_DISK_FAILED,     ZN_CONDITION_CANNOT_APPLY, ZN_CONDITION_DIVERGED,
+        ZN_CONDITION_BEHIND};
+    const struct zn_condition starting = {ZN_BECAUSE(RELEASE_STARTING),
+                                          ZN_CAN_ALL & ~(uint32_t)ZMQNET_CAN_SERVE};
+    struct zmqnet_raft_status log = healthy();
+    zn_condition_put(&log, starting);
+    assert_true(view_of(log).caught_up && !view_of(log).executing);
+    for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
+        struct zn_condition condition = starting;
+        zn_condition_add(&condition, causes[i]);
+        zn_condition_put(&log, condition);
+        log.recovering = causes[i] == ZN_CONDITION_REJOINING;
+        assert_false(view_of(log).caught_up);
+        assert_int_equal(view_of(log).intact, !log.recovering);
     }
 }
 

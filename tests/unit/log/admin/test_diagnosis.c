@@ -14,6 +14,7 @@
 #include "log/admin/diagnosis.h"
 #include "log/admin/findings.h"
 #include "log/admin/limits.h"
+#include "mesh/peers/peers.h"
 #include "mesh/wire/status_fields.h"
 
 #define MACHINES 5
@@ -101,20 +102,39 @@ static void lose_leader(uint32_t seconds_ago)
     }
 }
 
-/* Returns the codes of the report, each with a "!" if it needs a person. A replica without a
- * condition is treated as one of 0.5.0. The conditions are cleared afterwards. */
+/* A replica to which a test gives no condition is treated as one of 0.5.0. */
+static void derive_conditions(void)
+{
+    for (size_t i = 0; i < c.n; i++)
+        zn_condition_derive(&c.statuses[i]);
+}
+
+static void clear_conditions(void)
+{
+    for (size_t i = 0; i < c.n; i++)
+        for (size_t k = 0; k < LOGS; k++)
+            c.logs[i][k].condition = c.logs[i][k].can = c.logs[i][k].condition_s = 0;
+}
+
+/* Lasts until the next diagnosis. */
+static void give_cause(int machine, enum zn_condition_cause cause, uint32_t seconds_ago)
+{
+    struct zn_condition condition = {.can = ZN_CAN_ALL};
+    zn_condition_add(&condition, cause);
+    zn_condition_put(&c.logs[machine][0], condition);
+    c.logs[machine][0].condition_s = seconds_ago;
+}
+
+/* Returns the codes of the report, each with a "!" if it needs a person. */
 static const char *diagnose(const char *log)
 {
     static char codes[ZN_HEALTH_PROBLEMS_MAX * 32];
     char *at = codes;
     *at = '\0';
     zmqnet_health_free(&c.health);
-    for (size_t i = 0; i < c.n; i++)
-        zn_condition_derive(&c.statuses[i]);
+    derive_conditions();
     assert_int_equal(zn_diagnose(&c.survey, log, &c.health), 0);
-    for (size_t i = 0; i < c.n; i++)
-        for (size_t k = 0; k < LOGS; k++)
-            c.logs[i][k].condition = c.logs[i][k].can = c.logs[i][k].condition_s = 0;
+    clear_conditions();
     for (size_t i = 0; i < c.health->problems_n; i++) {
         const struct zmqnet_problem *p = zmqnet_health_problem(c.health, i);
         at += snprintf(at, 32, "%s%s%s", i ? " " : "", zmqnet_problem_name(p->code),
@@ -240,6 +260,7 @@ static void set_standings(const char *alpha, const char *bravo, const char *char
     for (size_t i = 0; i < 3; i++) {
         struct zmqnet_raft_status *log = &c.logs[i][0];
         bool executes = strcmp(standings[i], "executing") == 0;
+        log->uses_core = true;
         log->standing = standings[i];
         log->standing_reason = executes ? "" : "the reason";
         log->data_version = 1;
@@ -254,8 +275,11 @@ static bool is_deploy_step_complete(void)
 {
     char why[ZN_SURVEY_TEXT_MAX];
     struct zn_fragile_log fragile;
-    return zn_survey_is_complete(&c.survey, why) &&
-           zn_survey_tolerates_failure(&c.survey, &fragile);
+    derive_conditions();
+    bool is_complete =
+        zn_survey_is_complete(&c.survey, why) && zn_survey_tolerates_failure(&c.survey, &fragile);
+    clear_conditions();
+    return is_complete;
 }
 
 TEST(a_long_migration_shows_its_progress_and_needs_no_person)
@@ -306,16 +330,17 @@ TEST(a_failed_release_stops_its_own_deploy_but_not_the_next_one)
     end();
 }
 
-TEST(an_outdated_release_is_a_warning_while_the_leader_executes)
+TEST(an_outdated_release_degrades_but_blocks_no_deploy_while_the_leader_executes)
 {
     begin(3, 1);
     set_standings("executing", "outdated", "outdated");
     assert_string_equal(diagnose(NULL), "upgrade_pending upgrade_pending");
-    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_HEALTHY);
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_DEGRADED);
     assert_int_equal(c.health->may_fail_n, 0);
-    assert_true(is_deploy_step_complete());
+    assert_true(is_deploy_step_complete() && zn_findings_allow_deploy(c.health));
     c.logs[BRAVO][0].ready = false;
-    assert_string_equal(diagnose(NULL), "catching_up upgrade_pending upgrade_pending");
+    c.logs[BRAVO][0].commit_index = 9;
+    assert_string_equal(diagnose(NULL), "upgrade_pending upgrade_pending catching_up");
     set_standings("outdated", "outdated", "outdated");
     stop_machine(CHARLIE, 1);
     assert_string_equal(diagnose(NULL),
@@ -328,7 +353,7 @@ TEST(a_release_that_is_not_accepted_yet_is_starting_once_it_has_caught_up)
     begin(3, 1);
     set_standings("executing", "indexing", "starting");
     assert_string_equal(diagnose(NULL), "starting starting");
-    c.logs[ALPHA][0].commit_index = 9;
+    c.logs[CHARLIE][0].commit_index = 9;
     assert_string_equal(diagnose(NULL), "catching_up starting");
     set_standings("indexing", "indexing", "indexing");
     assert_string_equal(diagnose(NULL), "not_serving starting starting starting");
@@ -493,16 +518,120 @@ TEST(a_full_report_keeps_the_most_important_problems)
 
 TEST(a_suspended_query_does_not_block_the_deploy_of_its_correction)
 {
-    char why[ZN_SURVEY_TEXT_MAX];
     begin(3, 1);
     c.logs[ALPHA][0].change = ZMQNET_CHANGE_COMPLETE;
     c.logs[BRAVO][0].problem = "the query is suspended";
     c.logs[BRAVO][0].problem_code = ZMQNET_PROBLEM_QUERY_SUSPENDED;
     assert_string_equal(diagnose(NULL), "query_suspended!");
-    assert_true(zn_survey_is_complete(&c.survey, why));
-    c.logs[BRAVO][0].problem_code = ZMQNET_PROBLEM_STARTING;
-    assert_string_equal(diagnose(NULL), "starting");
-    assert_false(zn_survey_is_complete(&c.survey, why));
+    assert_true(is_deploy_step_complete());
+    c.logs[BRAVO][0].problem_code = ZMQNET_PROBLEM_PROGRAM;
+    assert_string_equal(diagnose(NULL), "program!");
+    assert_false(is_deploy_step_complete());
+    end();
+}
+
+TEST(a_half_finished_upgrade_needs_a_person_after_some_minutes)
+{
+    begin(3, 1);
+    give_cause(BRAVO, ZN_CONDITION_OUTDATED, ZN_UPGRADE_PATIENCE_S - 1);
+    assert_string_equal(diagnose(NULL), "upgrade_pending");
+    give_cause(BRAVO, ZN_CONDITION_OUTDATED, ZN_UPGRADE_PATIENCE_S);
+    assert_string_equal(diagnose(NULL), "upgrade_pending!");
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->action, ZMQNET_ACTION_UPGRADE);
+
+    /* A hand-written state machine has no such cause, so the uptime of the new program counts. */
+    c.logs[ALPHA][0].outdated = "bravo";
+    c.logs[ALPHA][0].announced_version = 2;
+    c.statuses[BRAVO].uptime_us = 1000 * ZN_SECOND;
+    assert_string_equal(diagnose(NULL), "upgrade_pending");
+    c.statuses[ALPHA].uptime_us = ZN_UPGRADE_PATIENCE_S * ZN_SECOND;
+    assert_string_equal(diagnose(NULL), "upgrade_pending!");
+    end();
+}
+
+TEST(writes_stop_during_an_import_although_every_replica_is_ready)
+{
+    begin(3, 1);
+    give_cause(CHARLIE, ZN_CONDITION_IMPORTING, 0);
+    assert_true(c.logs[CHARLIE][0].ready);
+    assert_string_equal(diagnose(NULL), "not_serving! program!");
+    assert_int_equal(zmqnet_health_problem(c.health, 1)->action, ZMQNET_ACTION_REPEAT_IMPORT);
+    end();
+}
+
+TEST(a_halted_replica_is_no_part_of_a_majority)
+{
+    begin(3, 1);
+    lose_leader(1);
+    give_cause(BRAVO, ZN_CONDITION_HALTED, 1);
+    give_cause(CHARLIE, ZN_CONDITION_HALTED, 1);
+    assert_string_equal(diagnose(NULL), "no_majority! machine_blocked! machine_blocked!");
+    end();
+}
+
+TEST(a_lost_machine_is_replaced_only_while_a_majority_works)
+{
+    begin(3, 1);
+    stop_machine(BRAVO, 60);
+    diagnose(NULL);
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->action, ZMQNET_ACTION_START);
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->fallback, ZMQNET_ACTION_REPLACE);
+    stop_machine(CHARLIE, 60);
+    assert_string_equal(diagnose(NULL), "no_majority! machine_down! machine_down!");
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->fallback, ZMQNET_ACTION_RECOVER);
+    assert_int_equal(zmqnet_health_problem(c.health, 1)->fallback, ZMQNET_ACTION_NONE);
+    end();
+}
+
+static void assert_lacks(const char *text, const char *const *words)
+{
+    for (; *words; words++)
+        if (strstr(text, *words))
+            fail_msg("\"%s\" is in: %s", *words, text);
+}
+
+static void assert_report_fits(bool is_managed)
+{
+    static const char *const technical[] = {"`", "zmqnet", "option", "entry", "director", NULL};
+    static const char *const of_peers_file[] = {"peers file",    "`replace`",   "`restore`",
+                                                "zmqnet reload", "zmqnet keys", NULL};
+    static const char *const of_cluster[] = {"cluster remove", "cluster recover", "cluster meet",
+                                             "cluster join",   "old-copies",      NULL};
+    c.peers->managed.is_on = is_managed;
+    diagnose(NULL);
+    for (size_t i = 0; i < c.health->problems_n; i++) {
+        const struct zmqnet_problem *problem = zmqnet_health_problem(c.health, i);
+        assert_lacks(problem->text, technical);
+        assert_lacks(problem->remedy, is_managed ? of_peers_file : of_cluster);
+        assert_int_not_equal(problem->action,
+                             is_managed ? ZMQNET_ACTION_RELOAD : ZMQNET_ACTION_MEET);
+    }
+}
+
+TEST(every_remedy_fits_the_kind_of_cluster_and_every_text_fits_a_customer)
+{
+    for (int kind = 0; kind < 2; kind++) {
+        for (int failed_n = 1; failed_n <= 3; failed_n++) {
+            ZN_EACH_CAUSE (cause, ~zn_condition_causes_of(ZN_CLASS_MACHINE)) {
+                begin(3, 1);
+                for (int machine = CHARLIE; machine > CHARLIE - failed_n; machine--) {
+                    give_cause(machine, cause, 600);
+                    c.logs[machine][0].diverged_index = 7;
+                }
+                assert_report_fits(kind);
+            }
+            for (enum zmqnet_cause cause = 0; cause < 64; cause++) {
+                if (kind && cause == ZMQNET_CAUSE_STRANGER) /* a managed cluster has keys */
+                    continue;
+                begin(3, 1);
+                for (int machine = CHARLIE; machine > CHARLIE - failed_n; machine--) {
+                    stop_machine(machine, 600);
+                    c.survey.asked[machine].cause = cause;
+                }
+                assert_report_fits(kind);
+            }
+        }
+    }
     end();
 }
 

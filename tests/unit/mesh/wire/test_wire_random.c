@@ -359,6 +359,9 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->unrelated = text(s->unrelated);
     to->conflict = s->conflict;
     to->awaits_set_up = s->awaits_set_up;
+    to->can = s->can;
+    to->condition = s->condition;
+    to->condition_s = s->condition_s;
     to->problem_code = s->problem_code;
     to->waiting_s = s->waiting_s;
     to->blocker = text(s->blocker);
@@ -438,6 +441,8 @@ static Zmqnet__Wire__StatusView *fill_status(const zmqnet_status *s)
     to->keys_hash = s->keys_hash;
     to->unlisted = text(s->unlisted);
     to->cluster_problem_code = s->cluster_problem_code;
+    to->cluster_condition = s->cluster_condition;
+    to->cluster_condition_s = s->cluster_condition_s;
     to->cluster_problem = text(s->cluster_problem);
     to->n_peers = s->peers_n;
     to->peers = theirs.peers_at;
@@ -780,6 +785,9 @@ static struct zmqnet_raft_status some_log(void)
         .unrelated = some_text(ZN_NAME_LIST_MAX),
         .conflict = number() % 2 == 0,
         .awaits_set_up = number() % 2 == 0,
+        .can = (uint32_t)number(),
+        .condition = number(),
+        .condition_s = (uint32_t)number(),
         .problem_code = (uint32_t)number(),
         .waiting_s = (uint32_t)number(),
         .blocker = some_text(ZN_NAME_LIST_MAX),
@@ -857,6 +865,8 @@ static const zmqnet_status *some_status(void)
         .keys_hash = number(),
         .unlisted = some_text(ZN_NAME_LIST_MAX),
         .cluster_problem_code = (uint32_t)number(),
+        .cluster_condition = number(),
+        .cluster_condition_s = (uint32_t)number(),
         .cluster_problem = some_text(ZN_SHARDS_MAX),
         .peers_n = some_length(ZN_REPLICAS_MAX),
         .peers = ours.peers,

@@ -194,6 +194,9 @@ static const zmqnet_status golden_log_status = {
 static const zmqnet_status golden_cluster_status = {
     .name = "bravo", .cluster_problem_code = 300, .cluster_problem = "alpha has also recovered",
 };
+static const zmqnet_status golden_condition_status = {
+    .name = "bravo", .cluster_condition = UINT64_C(1) << 36, .cluster_condition_s = 31,
+};
 
 /* `body` is the text of the body. */
 static struct zmqnet_delivery golden_deliveries[] = {
@@ -427,6 +430,11 @@ const struct golden goldens[GOLDENS] = {
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 5}, .status = &golden_cluster_status},
      "200629eeffc000eeffc0003005ba01240a05627261766f68ac027218616c7068612068617320616c736f207265"
      "636f7665726564"},
+    /* kind:REPLY origin:0xc0ffee00c0ffee seq:5
+     * status{name:"bravo" cluster_condition:0x1000000000 cluster_condition_s:31} */
+    {"",
+     {.kind = ZN_REPLY, .id = {INCARNATION_C, 5}, .status = &golden_condition_status},
+     "200629eeffc000eeffc0003005ba01110a05627261766f7880808080800280011f"},
 };
 /* clang-format on */
 
@@ -552,6 +560,9 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .fitting_key_lifetime_us = 87,
             .crash_suspect = "command sell",
             .awaits_set_up = true,
+            .can = UINT32_MAX,
+            .condition = UINT64_MAX,
+            .condition_s = UINT32_MAX,
             .functions = functions,
             .functions_n = sizeof functions / sizeof *functions,
             .last_index = UINT64_MAX,
@@ -621,6 +632,8 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
         .logs_n = ZN_RAFT_LOGS_MAX,
         .logs = logs,
         .cluster_problem_code = UINT32_MAX,
+        .cluster_condition = UINT64_MAX,
+        .cluster_condition_s = UINT32_MAX,
         .cluster_problem = long_problem,
     };
     *msg = (struct zn_msg){

@@ -47,7 +47,7 @@ struct golden {
     const char *hex;
 };
 
-enum { GOLDEN_PING = 6, GOLDEN_REQUEST = 7, GOLDEN_RECEIPT = 10, GOLDEN_STATUS = 13, GOLDENS = 38 };
+enum { GOLDEN_PING = 6, GOLDEN_REQUEST = 7, GOLDEN_RECEIPT = 10, GOLDEN_STATUS = 13, GOLDENS = 39 };
 
 extern const struct golden goldens[GOLDENS];
 
