@@ -149,11 +149,14 @@ text_lib = static_library('text',
   dependencies: sodium_dep,
   kwargs: hidden)
 
-# The page as an array.
-page = custom_target('page.c',
-  input: 'tools/http/page.html',
-  output: 'page.c',
-  command: [find_program('../scripts/generate/embed'), 'zn_http_page', '@INPUT@', '@OUTPUT@'])
+# The files of the status page as arrays. With #embed, ccache 4.7 would return the old object after a file has changed.
+page = []
+foreach suffix : ['html', 'css', 'js']
+  page += custom_target('page_' + suffix + '.c',
+    input: 'tools/http/page.' + suffix,
+    output: 'page_' + suffix + '.c',
+    command: [find_program('../scripts/generate/embed'), 'zn_http_page_' + suffix, '@INPUT@', '@OUTPUT@'])
+endforeach
 
 # A library of its own, so that only programs that want HTTP need libmicrohttpd. Whatever it has of `base` and `tools/text`
 # stays inside.

@@ -4,8 +4,9 @@
 
 #include "tools/text/problem.h"
 
-extern const unsigned char zn_http_page[]; /* page.html */
-extern const size_t zn_http_page_bytes;
+/* The files of the status page, from scripts/generate/embed. */
+extern const unsigned char zn_http_page_html[], zn_http_page_css[], zn_http_page_js[];
+extern const size_t zn_http_page_html_bytes, zn_http_page_css_bytes, zn_http_page_js_bytes;
 
 const char *zn_http_header(const struct zn_http_exchange *x, const char *name)
 {
@@ -39,12 +40,11 @@ static enum MHD_Result respond(struct zn_http_exchange *x, unsigned status, cons
         MHD_add_response_header(r, "Allow", x->route->method);
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         MHD_add_response_header(r, "Retry-After", "1");
-    if (text == zn_http_page)
+    if (text == zn_http_page_html)
         MHD_add_response_header(
             r, "Content-Security-Policy",
-            "default-src 'none'; script-src 'unsafe-inline'; style-src "
-            "'unsafe-inline'; img-src data:; connect-src 'self'; base-uri 'none'; "
-            "form-action 'none'; frame-ancestors 'none'");
+            "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; "
+            "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'");
     enum MHD_Result queued = MHD_queue_response(x->connection, status, r);
     MHD_destroy_response(r);
     return queued;
@@ -78,6 +78,18 @@ unsigned zn_http_status_of(int rc)
 
 enum MHD_Result zn_http_respond_page(struct zn_http_exchange *x)
 {
-    return respond(x, MHD_HTTP_OK, "text/html; charset=utf-8", zn_http_page, zn_http_page_bytes,
-                   MHD_RESPMEM_PERSISTENT);
+    return respond(x, MHD_HTTP_OK, "text/html; charset=utf-8", zn_http_page_html,
+                   zn_http_page_html_bytes, MHD_RESPMEM_PERSISTENT);
+}
+
+enum MHD_Result zn_http_respond_style(struct zn_http_exchange *x)
+{
+    return respond(x, MHD_HTTP_OK, "text/css; charset=utf-8", zn_http_page_css,
+                   zn_http_page_css_bytes, MHD_RESPMEM_PERSISTENT);
+}
+
+enum MHD_Result zn_http_respond_script(struct zn_http_exchange *x)
+{
+    return respond(x, MHD_HTTP_OK, "text/javascript; charset=utf-8", zn_http_page_js,
+                   zn_http_page_js_bytes, MHD_RESPMEM_PERSISTENT);
 }

@@ -98,8 +98,10 @@ enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, con
                                 struct zn_text *text);
 /* Respond with one line of text. */
 enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status, const char *line);
-/* Respond with the status page. */
+/* Respond with the markup, the style or the script of the status page. */
 enum MHD_Result zn_http_respond_page(struct zn_http_exchange *x);
+enum MHD_Result zn_http_respond_style(struct zn_http_exchange *x);
+enum MHD_Result zn_http_respond_script(struct zn_http_exchange *x);
 /* Handles POST /send. */
 enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 

@@ -160,6 +160,8 @@ static enum MHD_Result handle_events(struct zn_http_exchange *x)
 
 static const struct zn_http_route routes[] = {
     {"/", "GET", .handler = zn_http_respond_page},
+    {"/page.css", "GET", .handler = zn_http_respond_style},
+    {"/page.js", "GET", .handler = zn_http_respond_script},
     {"/send", "POST", .handler = zn_http_handle_send},
     {"/status", "GET", .handler = handle_status, .needs_status = true},
     {"/health", "GET", .handler = handle_health},

@@ -14,7 +14,7 @@ from support.web import Web
 
 READS = "the-token-that-only-reads"
 WRITES = "the-token-that-also-writes"
-PRIVATE = "/", "/status", "/health", "/services", "/events", "/metrics"
+PRIVATE = "/", "/page.css", "/page.js", "/status", "/health", "/services", "/events", "/metrics"
 
 
 def token_file(path: Path, text: str) -> Path:

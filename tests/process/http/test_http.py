@@ -293,7 +293,7 @@ def test_cross_site_requests_are_refused():
         ]
         for headers in foreign:
             assert web.post("alpha", "/send", "hello", **headers).code == 403, headers
-            for path in ("/", "/status", "/events", "/metrics"):
+            for path in ("/", "/page.css", "/page.js", "/status", "/events", "/metrics"):
                 assert web.get("alpha", path, **headers).code == 403, (path, headers)
         assert not mesh.deliveries("alpha")
         answer = web.post("alpha", "/send", "hello", Origin=own, Sec_Fetch_Site="same-origin")
@@ -310,7 +310,8 @@ def test_a_mesh_with_keys_answers_only_health_without_a_token(token):
         mesh.linked()
         for name in mesh.names:
             assert {
-                web.get(name, path).code for path in ("/", "/status", "/events", "/metrics")
+                web.get(name, path).code
+                for path in ("/", "/page.css", "/page.js", "/status", "/events", "/metrics")
             } == {401}
             assert web.post(name, "/send", "hello").code == 401
             assert (web.get(name, "/livez").code, web.get(name, "/readyz").code) == (200, 200)

@@ -47,7 +47,10 @@ def test_the_page_shows_a_dead_replica_and_sends_a_message():
 
             failed = '{"event": "log", "at_us": 1, "level": "warn", "id": "delivery.failed", "text": "id=%s peer=bravo"}'
             for number in range(200):
-                page.run("events.onmessage({data: arguments[0]})", failed % number)
+                page.run(
+                    "return import('./page.js').then(m => m.events.onmessage({data: arguments[0]}))",
+                    failed % number,
+                )
             seen = page.run("return document.querySelector('#events').innerText")
             assert "× 200" in seen and "peer.down" in seen
             assert page.complaints() == []
@@ -136,9 +139,9 @@ def test_a_witness_misses_no_leader():
         assert "no leader in term" not in log.zmqnet("status", "-n", "charlie").out
         with Browser(f"http://localhost:{web.port['charlie']}/") as page:
             wait_until(
-                lambda: page.run("return byId('problem').textContent").startswith(
-                    "Everything is working"
-                ),
+                lambda: page.run(
+                    "return document.getElementById('problem').textContent"
+                ).startswith("Everything is working"),
                 20,
                 "all is well",
             )
@@ -170,7 +173,7 @@ def test_a_service_refuses_a_message_and_answers_an_append():
             send(call, "0/1 in .*alpha refused.*--ordered")
             wait_until(
                 lambda: page.run(
-                    "const to = document.querySelector('[name=to]'); to.value = ORDERED; return to.value"
+                    "const to = document.querySelector('[name=to]'); to.value = '?ordered=1'; return to.value"
                 ),
                 10,
                 "the form offers the log",
@@ -192,7 +195,7 @@ def test_a_follower_shows_the_commands_and_the_backlog_of_the_service():
 
             def cell(table, function, column):
                 heads, *rows = page.run(
-                    "return [...byId(arguments[0])?.rows ?? []]"
+                    "return [...document.getElementById(arguments[0])?.rows ?? []]"
                     ".map(row => [...row.cells].map(cell => cell.textContent.trim()))",
                     f"service-{table}-0",
                 ) or [[]]
