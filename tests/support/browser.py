@@ -68,6 +68,11 @@ class Browser:
         """What the browser has written to its console."""
         return self._ask("POST", f"{self._session}/se/log", {"type": "browser"})
 
+    def devtools(self, command, **parameters):
+        """Run a command of the Chrome DevTools Protocol, and return its result."""
+        body = {"cmd": command, "params": parameters}
+        return self._ask("POST", f"{self._session}/goog/cdp/execute", body)
+
     def __enter__(self):
         self._driver = subprocess.Popen(
             ["chromedriver", f"--port={self._base.rsplit(':', 1)[1]}", "--log-level=OFF"],
