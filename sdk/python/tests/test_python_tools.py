@@ -224,6 +224,9 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
             30,
             "the status reports it",
         )
+        assert mesh.reports("program", needs_person=True)["action"] == "repeat_import"
+        mesh.reports("not_serving", remedy="refuses every call", needs_person=True)
+        assert mesh.health()["verdict"] == "unavailable"
         assert (
             "incomplete" in mesh.tool("export", "Club", "-").err
             and not (mesh.dir / "has-run").exists()

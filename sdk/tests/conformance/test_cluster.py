@@ -655,6 +655,17 @@ def test_a_release_that_is_refused_after_a_recovery_can_recover_again(machines):
     assert alpha.query(KEYS) == ["tea"]
 
 
+def test_a_half_finished_upgrade_is_degraded_and_ends_the_wait_of_an_outdated_machine(machines):
+    alpha, _, charlie = machines.cluster_of(3)
+    charlie.close()
+    assert add(machines.open("charlie", SHOP_2), "rum") == 2
+    wait_until(lambda: codes(alpha) == ["upgrade_pending"] * 2, 60, "two machines are outdated")
+    health = alpha.ask("health")
+    assert health["verdict"] == "degraded"
+    assert {(p["action"], p["fallback"]) for p in health["problems"]} == {("upgrade", "none")}
+    assert "does not have migration 2" in fails("ECONFIG", alpha.cluster, "wait").text
+
+
 def test_a_backup_with_another_schema_is_refused(machines):
     other = machines.open("bravo", SHOP | {"tables": {}, "fields": {"stock": ["int", 0]}})
     assert other.ask("backup", path="other.backup")

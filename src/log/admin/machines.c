@@ -43,6 +43,8 @@ static void advise_on_cause(struct zn_findings *f, const char *name, const char 
         zmqnet_cause_text(cause != ZMQNET_CAUSE_NONE ? cause : ZMQNET_CAUSE_NO_ANSWER);
     if (f->is_managed && (cause == ZMQNET_CAUSE_UNLISTED || cause == ZMQNET_CAUSE_REMOVED))
         why = "one side does not count the other as a machine of the cluster";
+    else if (f->is_managed && cause == ZMQNET_CAUSE_ITS_KEY)
+        why = "a machine with another key answers there";
     ZN_ADVISE(f, "The connection to %s fails: %s. %c%s.", endpoint, why,
               toupper((unsigned char)advice[0]), advice + 1);
 }

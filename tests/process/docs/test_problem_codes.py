@@ -27,7 +27,7 @@ def test_no_entry_of_the_runbook_only_points_to_another():
     runbook = (env.ROOT / "docs/guides/runbook.md").read_text()
     for name, text in re.findall(r"^### (\w+)\n(.*?)(?=^##|\Z)", runbook, re.M | re.S):
         sentences = re.split(r"(?<=\.)\s+", text.strip())
-        own = [s for s in sentences if not re.match(r"(See|Follow|Look up|\[)", s)]
+        own = [s for s in sentences if not re.match(r"(See|Follow|Look up) ", s)]
         assert len(own) >= 2, name
 
 

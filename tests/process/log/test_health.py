@@ -2,7 +2,9 @@
 """The health report of running replicas. The tests of a subject, such as a full disk, check the problems of that
 subject. tests/unit/log/admin/test_diagnosis.c has the rules that depend on time."""
 
+import shutil
 import signal
+import socket
 
 import pytest
 
@@ -185,3 +187,29 @@ def test_states_that_pass_too_quickly_to_be_held():
         mesh.reports("catching_up", "bravo", needs_person=False)
         script({"lagging": "bravo"}, {})
         mesh.reports("lagging", "bravo", needs_person=True)
+
+
+def test_the_service_manager_hears_of_a_conflict_and_of_its_end():
+    with Log() as log, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        for generation in "old", "new":
+            log.begin(*log.names)
+            log.wait_complete()
+            for name in log.names:
+                log.end(name)
+            if generation == "old":
+                for name in log.names:
+                    (log.dir / name).rename(log.dir / f"{name}.old")
+        shutil.rmtree(log.dir / "charlie")
+        (log.dir / "charlie.old").rename(log.dir / "charlie")
+        log.begin("alpha", "bravo")
+
+        manager.bind(str(log.dir / "notify"))
+        manager.settimeout(120)
+        log.environment["NOTIFY_SOCKET"] = str(log.dir / "notify")
+        log.spawn_replicas("charlie")
+        while not manager.recv(1024).startswith(b"READY=1\nSTATUS=this machine refuses requests"):
+            pass
+        log.end("alpha")
+        log.end("bravo")
+        assert manager.recv(1024) == b"STATUS="
+        log.wait_ready("charlie")

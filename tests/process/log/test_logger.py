@@ -67,9 +67,10 @@ def test_the_end_of_a_problem_is_logged():
         log.begin(*log.names)
         log.wait_complete()
         log.kill("bravo")
-        recorded(log, "alpha", ' log.unready cause="it does not know of a leader"')
+        cause = '"this replica has no contact with the leading machine"'
+        recorded(log, "alpha", f" log.unready cause={cause}")
         log.begin("bravo")
-        recorded(log, "alpha", r' log.ready after_ms=\d+ was="it does not know of a leader"')
+        recorded(log, "alpha", rf" log.ready after_ms=\d+ was={cause}")
 
 
 @pytest.mark.quick

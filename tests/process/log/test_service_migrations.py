@@ -57,7 +57,8 @@ def test_a_rolling_deploy_migrates_at_its_first_step():
         purse.reports("upgrade_pending", "alpha", "The data has version 2", needs_person=False)
         purse.wait_codes(("upgrade_pending", "alpha"), ("upgrade_pending", "bravo"))
         health, shown = purse.health(), purse.zmqnet("status")
-        assert (health["verdict"], health["may_fail"], shown.code) == ("healthy", 0, 0)
+        assert (health["verdict"], health["may_fail"], shown.code) == ("degraded", 0, 0)
+        assert health["summary"].startswith("Writes continue, but another failure may stop them.")
         assert shown.out.count("ready, release: outdated") == 2
         assert purse.probes("alpha") == [200, 200]
 

@@ -74,6 +74,7 @@ struct server {
     uint64_t notified; /* the causes of which the service manager knows. Main thread */
 
     /* Shared by all threads. out.wake_fd wakes the main thread after a change. */
+    atomic_bool has_event; /* of the log, whose condition may change a moment later */
     atomic_bool is_polled; /* the main thread decides when the ready line is due */
     pthread_mutex_t lock;
     bool ready;                /* `out` got the ready line */
@@ -309,6 +310,8 @@ static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
     struct server *s = arg;
     if (!event->fatal) {
         log_raft_event(s, event);
+        s->has_event = true;
+        eventfd_write(s->out.wake_fd, 1);
         return;
     }
     struct zn_problem problem;
@@ -563,7 +566,7 @@ static uint64_t poll_readiness(struct server *s)
     enum zmqnet_cluster_state state;
     struct zmqnet_raft_status log;
     const uint64_t now_us = zn_clock_us();
-    if (!s->is_polled || zmqnet_cluster_check(s->node, &state, NULL) != 0)
+    if (!s->raft || zmqnet_cluster_check(s->node, &state, NULL) != 0)
         return UINT64_MAX;
     zmqnet_raft_status_get(s->raft, &log, sizeof log);
     uint64_t causes = log.condition & (ZN_BECAUSE(CONFLICT) | ZN_BECAUSE(NOT_SET_UP));
@@ -576,6 +579,8 @@ static uint64_t poll_readiness(struct server *s)
         s->patient_since_us = 0;
         return now_us + (causes != 0 ? SET_UP_POLL_MS : READINESS_POLL_MS) * ZN_MS;
     }
+    if (!s->is_polled)
+        return atomic_exchange(&s->has_event, false) ? now_us + SET_UP_POLL_MS * ZN_MS : UINT64_MAX;
     if (s->patient_since_us == 0)
         s->patient_since_us = now_us;
     if ((!log.ready || !has_its_role(s, &log)) &&

@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: MIT
+"""The remedies of the health report fit a managed cluster, and work as they are written."""
+
+import shutil
+
+import pytest
+
+from support.cluster import Cluster
+from support.wait import wait_until
+
+pytestmark = pytest.mark.limit(240)
+
+
+def wait_healthy(cluster, at):
+    wait_until(lambda: cluster.health(at)["verdict"] == "healthy", 60, "the cluster is healthy")
+
+
+def test_a_machine_that_returns_empty_is_removed_and_joins_again():
+    with Cluster() as cluster:
+        cluster.form()
+        cluster.append("first")
+        cluster.kill("alpha")
+        shutil.rmtree(cluster.dir / "alpha")
+        cluster.create("alpha")
+        problem = cluster.reports(
+            "machine_down", "alpha", "another key", True, source=cluster.health_at("bravo")
+        )
+        assert "peers file" not in problem["remedy"]
+
+        problem = cluster.reports(
+            "machine_down", "alpha", "cluster remove alpha", source=cluster.health_at("bravo")
+        )
+        assert (problem["action"], problem["fallback"]) == ("meet", "replace")
+        cluster.operate("remove", "alpha", at="bravo")
+        cluster.operate("join", cluster.invite(at="bravo"), at="alpha")
+        wait_healthy(cluster, "bravo")
+        cluster.wait_applied("first", "alpha")
+
+
+def test_a_recovery_ends_the_wait_for_the_only_member_with_the_latest_data():
+    with Cluster() as cluster:
+        cluster.form(2)
+        cluster.add("charlie", "--role", "witness")
+        wait_until(lambda: cluster.health()["may_fail"] == 1, 60, "the witness votes")
+        wait_until(lambda: cluster.at("charlie", "wait", "--log").code == 0, 60, "it has joined")
+        cluster.append("first")
+        cluster.wait_applied("first", "bravo")
+        cluster.kill("bravo")
+        cluster.append("second")
+        cluster.kill("alpha")
+        cluster.launch("bravo")
+        problem = cluster.reports(
+            "latest_data_missing",
+            remedy="zmqnet cluster recover",
+            source=cluster.health_at("bravo"),
+        )
+        assert (problem["action"], problem["fallback"]) == ("fix_causes", "recover")
+        cluster.operate("recover", at="bravo")
+        cluster.append("third", at="bravo")
+        wait_healthy(cluster, "bravo")
