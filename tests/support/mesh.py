@@ -238,7 +238,9 @@ class Mesh:
             nonlocal health
             health = (source or self.health)()
             for problem in health["problems"]:
-                assert not re.search("zmqnet|`|replica|shard|option|entry|director", problem["text"]), problem
+                assert not re.search(
+                    "zmqnet|`|replica|shard|option|entry|director", problem["text"]
+                ), problem
                 if (
                     problem["code"] == code
                     and machine in (None, problem["machine"])

@@ -16,7 +16,7 @@
 static bool is_other_machine(enum zmqnet_cause cause)
 {
     return zn_cause_is_security(cause) || cause == ZMQNET_CAUSE_NAME ||
-           cause == ZMQNET_CAUSE_OURSELVES || cause == ZMQNET_CAUSE_MESH;
+           cause == ZMQNET_CAUSE_OURSELVES;
 }
 
 /* `otherwise` is the action for a machine that does not answer at all. */
@@ -49,51 +49,66 @@ static void advise_on_cause(struct zn_findings *f, const char *name, const char 
               toupper((unsigned char)advice[0]), advice + 1);
 }
 
-static void report_silence(struct zn_findings *f, const struct zn_survey *survey,
-                           const struct zmqnet_replica *replica)
+/* What the survey knows about a replica that has not answered. */
+struct silence {
+    enum zmqnet_cause cause;
+    const char *endpoint; /* of whoever has seen `cause` */
+    uint64_t longest_us;
+};
+
+static struct silence find_silence(const struct zn_survey *survey,
+                                   const struct zmqnet_replica *replica)
 {
-    const char *name = replica->name;
-    const char *endpoint = replica->endpoint; /* of whoever has seen `cause` */
-    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
-    uint64_t longest_us = 0;
+    struct silence silence = {.endpoint = replica->endpoint};
     for (size_t i = 0; i < survey->n; i++)
-        if (strcmp(survey->asked[i].name, name) == 0)
-            cause = survey->asked[i].cause;
+        if (strcmp(survey->asked[i].name, replica->name) == 0)
+            silence.cause = survey->asked[i].cause;
     for (size_t i = 0; i < survey->n; i++) {
         const zmqnet_status *s = survey->asked[i].status;
         for (size_t k = 0; s && k < s->peers_n; k++) {
             const struct zmqnet_peer_status *peer = &s->peers[k];
-            if (strcmp(peer->name, name) != 0 || zn_status_is_up(peer->state))
+            if (strcmp(peer->name, replica->name) != 0 || zn_status_is_up(peer->state))
                 continue;
-            if (cause == ZMQNET_CAUSE_NONE) {
-                cause = peer->cause;
-                endpoint = peer->endpoint;
+            if (silence.cause == ZMQNET_CAUSE_NONE) {
+                silence.cause = peer->cause;
+                silence.endpoint = peer->endpoint;
             }
-            longest_us = peer->since_us > longest_us ? peer->since_us : longest_us;
+            if (peer->since_us > silence.longest_us)
+                silence.longest_us = peer->since_us;
         }
     }
-    bool needs_person = longest_us >= ZN_HEALTH_PATIENCE_S * ZN_SECOND ||
+    return silence;
+}
+
+static void report_silence(struct zn_findings *f, const struct zn_survey *survey,
+                           const struct zmqnet_replica *replica)
+{
+    const char *name = replica->name;
+    const struct silence silence = find_silence(survey, replica);
+    const enum zmqnet_cause cause = silence.cause;
+    const bool runs = zn_survey_is_reached(survey, name);
+    bool needs_person = silence.longest_us >= ZN_HEALTH_PATIENCE_S * ZN_SECOND ||
                         f->health.verdict == ZMQNET_VERDICT_UNAVAILABLE;
     const char *state = "is down, or cannot be reached";
-    if (f->is_managed && is_other_machine(cause) && cause != ZMQNET_CAUSE_OUR_KEY) {
+    if (action_for(f, cause, ZMQNET_ACTION_START) == ZMQNET_ACTION_MEET &&
+        is_other_machine(cause)) {
         state = "has lost its data, or another machine has taken its address";
         needs_person = true;
     } else if (zn_cause_is_security(cause)) {
         state = "refuses the connection for security reasons";
         needs_person = true;
-    } else if (zn_survey_is_reached(survey, name)) {
+    } else if (runs) {
         state = "is running, but does not answer";
     } else if (cause == ZMQNET_CAUSE_REFUSED || cause == ZMQNET_CAUSE_LEFT) {
         state = "is down";
     }
-    const bool runs = zn_survey_is_reached(survey, name);
     const enum zmqnet_action action =
         action_for(f, cause, runs ? ZMQNET_ACTION_REPAIR_NETWORK : ZMQNET_ACTION_START);
     /* A replacement needs a majority. Without one, the first problem says what to do. */
     const bool may_replace = !runs && f->health.verdict != ZMQNET_VERDICT_UNAVAILABLE;
     zn_findings_add(f, ZMQNET_PROBLEM_MACHINE_DOWN, action, name, needs_person, "%s %s.", name,
                     state);
-    advise_on_cause(f, name, endpoint, cause);
+    advise_on_cause(f, name, silence.endpoint, cause);
     if (!may_replace)
         return;
     if (f->is_managed || (replica->role != ZMQNET_ROLE_NONE && !f->has_no_log))

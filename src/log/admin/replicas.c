@@ -14,7 +14,7 @@
 static unsigned long shard_number(const char *name)
 {
     const char *dot = strrchr(name, '.');
-    return dot ? strtoul(dot + 1, NULL, 10) : 0;
+    return dot ? strtoul(dot + 1, nullptr, 10) : 0;
 }
 
 /* Whether the replica is a member that can serve, and can give its state to the others. */
@@ -25,7 +25,7 @@ static bool has_sound_state(const struct zmqnet_raft_status *own, const char *na
         return own->ready && !zn_condition_has_fault(own) &&
                zn_status_member(own, name).role == ZMQNET_ROLE_MEMBER;
     unsigned long number = shard_number(shard);
-    return number < strlen(own->shards.map) && strchr("IDMO", own->shards.map[number]) != NULL &&
+    return number < strlen(own->shards.map) && strchr("IDMO", own->shards.map[number]) != nullptr &&
            strcmp(own->shards.worst_diverged, shard) != 0;
 }
 

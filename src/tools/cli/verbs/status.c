@@ -202,7 +202,7 @@ static int status_of_all(const struct zn_views *v, const zmqnet_health *health)
     zn_connectivity_init(&m, v->peers);
     m.is_managed = zn_peers_is_managed(v->peers);
     for (size_t i = 0; i < v->n; i++)
-        if (strcmp(v->views[i].state, "unknown") == 0)
+        if (v->views[i].is_undecided)
             zn_set_add(&m.silent, (int)i);
     for (size_t i = 0; i < v->n; i++)
         if (v->views[i].status != NULL)

@@ -106,9 +106,10 @@ static void classify(const struct zn_views *v, struct zn_view *view, bool timed_
         view->why = zmqnet_cause_text(view->cause);
     else
         view->why = zmqnet_error_text(view->code);
+    view->is_undecided = s == NULL && (timed_out || view->code == ZMQNET_EUNKNOWN);
     if (s != NULL)
         view->state = "up";
-    else if (timed_out || view->code == ZMQNET_EUNKNOWN)
+    else if (view->is_undecided)
         view->state = "unknown";
     else
         view->state = "down";

@@ -13,6 +13,7 @@ struct zn_view {
     zmqnet_status *status; /* the replica's last answer, or NULL if there is none */
     /* "up" if the replica answered, "down" if it failed, and "unknown" if it has done neither. */
     const char *state;
+    bool is_undecided; /* `state` is "unknown" */
     /* The number of replicas that this replica sees as up, including itself, or 0 without an
      * answer. Suspect replicas do not count. */
     size_t up;
