@@ -513,7 +513,8 @@ struct zmqnet_backup_file {
     /* The backup has the writes up to this time of the log, in microseconds since 1970. If the
      * log had no time yet, this is the time at which the file was written. */
     uint64_t time_us;
-    uint64_t index; /* the last entry that the backup contains */
+    uint64_t index;  /* the last entry that the backup contains */
+    bool is_foreign; /* see zmqnet_backup_list_with() */
 };
 
 /* Call visit(file, arg) for each backup of a log in a directory, in any order. The function looks
@@ -531,6 +532,16 @@ ZMQNET_API ZMQNET_CHECKED int
 zmqnet_backup_list(const char *dir, const char *log,
                    void (*visit)(const struct zmqnet_backup_file *file, void *arg), void *arg,
                    struct zmqnet_diag *diag);
+
+/* Like zmqnet_backup_list(), but also sets `is_foreign` for each backup that belongs to another
+ * installation than a service's present data. A machine that has joined a cluster may still have
+ * such backups. A backup from before a restore or a recovery is not foreign.
+ * service_dir  the directory of the service. No backup is foreign if this is NULL, or if the data
+ *              there is missing or too damaged to tell. */
+ZMQNET_API ZMQNET_CHECKED int
+zmqnet_backup_list_with(const char *dir, const char *log, const char *service_dir,
+                        void (*visit)(const struct zmqnet_backup_file *file, void *arg), void *arg,
+                        struct zmqnet_diag *diag);
 
 #ifdef __cplusplus
 }

@@ -44,9 +44,10 @@ for wrong in {"every": 1.5}, {"every": 0}, {"every": "1h"}, {"keep": 0}, {"keep"
     with raises(ValueError):
         zmqnet.BackupSchedule("backups", **wrong)
 
-backups = zmqnet.BackupSchedule("backups", every=1, keep=5) if sys.argv[1] == "option" else None
+backups = zmqnet.BackupSchedule("backups", every=1, keep=500) if sys.argv[1] == "option" else None
 with zmqnet.open(Notes, name="alpha", backups=backups, paused=True, timeout=60) as notes:
     notes.call(Notes.put, "a", "kept")
+    assert notes.operator.machine_name() == "alpha"
     index = notes.client.status("alpha").logs["Notes"].applied_index
     while notes.client.status("alpha").logs["Notes"].backup_index < index:
         threading.Event().wait(0.01)
@@ -70,6 +71,17 @@ pathlib.Path("corrupt").write_bytes(before[:-20] + bytes([before[-20] ^ 1]) + be
 for path in "corrupt", "missing":
     with raises(zmqnet.Error, match="cannot be read as a backup"):
         zmqnet.open_backup(Notes, path)
+
+def is_foreign(service):
+    return next(file.is_foreign for file in service.operator.backups() if file.path.samefile(newest))
+
+assert not is_foreign(notes)
+zmqnet.Cluster("other").create()
+with zmqnet.open(Notes, data_dir="other", backups=backups, paused=True, timeout=60) as other:
+    assert other.operator.machine_name() in other.health().members
+    assert is_foreign(other)
+    other.cluster.recover(newest)
+    assert not is_foreign(other)
 print("the end")
 """
 

@@ -212,6 +212,7 @@ void zmqnet_backup_close(zmqnet_backup **shown)
 struct listing {
     int dir;
     const char *log;
+    struct zn_identity present; /* all zero if it is unknown */
     void (*visit)(const struct zmqnet_backup_file *file, void *arg);
     void *arg;
 };
@@ -227,8 +228,14 @@ static void list_if_backup(const char *name, void *arg)
     bool is_listed = zn_snapshot_open_named(&reader, listing->dir, name, &fault) == 0 &&
                      zn_snapshot_begin_payload(&reader, &fault) == 0 &&
                      strcmp(reader.label.log, listing->log) == 0;
-    struct zmqnet_backup_file file = {name, reader.header.of.bytes, reader.label.time_us,
-                                      reader.header.of.index};
+    struct zmqnet_backup_file file = {
+        .name = name,
+        .bytes = reader.header.of.bytes,
+        .time_us = reader.label.time_us,
+        .index = reader.header.of.index,
+        .is_foreign = listing->present.log_id != 0 && reader.label.identity.log_id != 0 &&
+                      !zn_identity_shares_history(&listing->present, &reader.label.identity),
+    };
     if (file.time_us == 0) /* a restored log has no time until its first write */
         file.time_us = (uint64_t)reader.input.attributes.st_mtime * ZN_SECOND;
     zn_snapshot_close(&reader);
@@ -236,9 +243,37 @@ static void list_if_backup(const char *name, void *arg)
         listing->visit(&file, listing->arg);
 }
 
+/* Reads the files, because backups are needed most while the log has no majority, or cannot run. */
+static struct zn_identity read_identity(const char *service_dir, const char *log)
+{
+    struct zn_identity identity = {};
+    struct zn_metadata metadata = {};
+    struct zn_mirror mirror;
+    struct zn_fault fault;
+    struct zmqnet_diag unread;
+    char logs[PATH_MAX];
+    char path[PATH_MAX];
+    if (!service_dir || zn_service_path(logs, service_dir, "log", &unread) != 0 ||
+        zn_service_path(path, logs, zn_datafile_subdirectory(log).name, &unread) != 0)
+        return identity;
+    int dir = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    if (dir >= 0 && zn_metadata_read(dir, &mirror, &metadata, &fault) == 0)
+        identity = metadata.bootstrap.identity;
+    zn_metadata_free(&metadata);
+    zn_fs_close(&dir);
+    return identity;
+}
+
 int zmqnet_backup_list(const char *dir, const char *log,
                        void (*visit)(const struct zmqnet_backup_file *file, void *arg), void *arg,
                        struct zmqnet_diag *diag)
+{
+    return zmqnet_backup_list_with(dir, log, nullptr, visit, arg, diag);
+}
+
+int zmqnet_backup_list_with(const char *dir, const char *log, const char *service_dir,
+                            void (*visit)(const struct zmqnet_backup_file *file, void *arg),
+                            void *arg, struct zmqnet_diag *diag)
 {
     struct zmqnet_diag unread;
     if (!diag)
@@ -247,7 +282,9 @@ int zmqnet_backup_list(const char *dir, const char *log,
     if (!dir || !log || !visit)
         return zn_error_set(diag, ZMQNET_EINVAL,
                             "zmqnet_backup_list: dir, log and visit must not be NULL");
-    struct listing listing = {zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY), log, visit, arg};
+    struct listing listing = {
+        .log = log, .present = read_identity(service_dir, log), .visit = visit, .arg = arg};
+    listing.dir = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
     if (listing.dir < 0 && errno == ENOENT)
         return 0;
     if (listing.dir < 0 || zn_fs_list(listing.dir, list_if_backup, &listing) != 0)

@@ -27,6 +27,7 @@ struct text {
 struct listed_file {
     struct listed_file *next;
     uint64_t bytes, time_us, index;
+    bool is_foreign;
     char name[];
 };
 
@@ -148,8 +149,10 @@ static void add_file(struct operation *op, const char *name, const struct listed
 static void add_backup(const struct zmqnet_backup_file *file, void *op)
 {
     add_file(op, file->name,
-             &(struct listed_file){
-                 .bytes = file->bytes, .time_us = file->time_us, .index = file->index});
+             &(struct listed_file){.bytes = file->bytes,
+                                   .time_us = file->time_us,
+                                   .index = file->index,
+                                   .is_foreign = file->is_foreign});
 }
 
 static void add_old_copy(const struct zmqnet_old_copy *copy, void *op)
@@ -166,7 +169,8 @@ static int run_old_copies(struct operation *op)
 
 static int run_list_backups(struct operation *op)
 {
-    int rc = zmqnet_backup_list(op->path.value, op->name.value, add_backup, op, &op->diag);
+    int rc = zmqnet_backup_list_with(op->path.value, op->name.value, op->dir.value, add_backup, op,
+                                     &op->diag);
     return rc != 0 ? rc : op->status;
 }
 
@@ -180,6 +184,7 @@ static napi_value files_to_js(napi_env env, const struct operation *op)
         js_set(env, file, "size", js_count(env, listed->bytes));
         js_set(env, file, "timeUs", js_count(env, listed->time_us));
         js_set(env, file, "index", js_count(env, listed->index));
+        js_set(env, file, "isForeign", js_bool(env, listed->is_foreign));
         js_set_at(env, files, n++, file);
     }
     return files;

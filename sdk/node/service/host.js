@@ -162,11 +162,15 @@ export class Host {
      * report decides, because a worker that does not run the replica has no other source. */
     #forwardsCalls() {
         if (!this.#health || this.#health.verdict === "unavailable") return false;
-        const isRenamable = this.#settings.isManaged && candidates.has(this);
-        const name = isRenamable ? this.#read("machine.json") : this.#settings.name;
+        const name = this.machineName();
         return this.#health.problems.some(
             ({ code, machine }) => UNFIT_CODES.includes(code) && machine === name,
         );
+    }
+
+    machineName() {
+        const isRenamable = this.#settings.isManaged && candidates.has(this);
+        return (isRenamable && this.#read("machine.json")) || this.#settings.name || "";
     }
 
     /* The message has no remedy, because the users of a product may see it. */

@@ -483,6 +483,10 @@ export interface Operator {
      * that time runs again. The keys of tasks are not affected. The limit stays until a call with
      * `null` removes it. A limit above the declared lifetime is refused. */
     shortenKeys(lifetime: number | null): Promise<number>;
+    /** Returns the name under which the health report lists this machine. A join may change it.
+     * The name is "" in a client, and before the first start of a machine without the option
+     * `name`. The call needs no running replica. */
+    machineName(): Promise<string>;
     /** Returns the service's backups on this machine, with the latest data first. These are the
      * files `*.backup` in the directory of the option `backups`, and the backups from before the
      * last upgrades. The call needs no running replica. It reads only the start of each file, and
@@ -501,6 +505,9 @@ export interface BackupFile {
     size: number;
     /** A migration has written the backup, so it has the previous release's data. */
     isBeforeUpgrade: boolean;
+    /** The backup belongs to another installation than this machine's data, for example because it
+     * was taken before a join. Always false while the machine has no data. */
+    isForeign: boolean;
 }
 
 /** A member of `tasks`. */

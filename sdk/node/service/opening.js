@@ -161,6 +161,7 @@ export async function start(definitions, options) {
         client: service.client,
         operator: {
             ...operatorOf(service, timeout),
+            machineName: async () => host.machineName(),
             backups: () => backupsOf(service, settings.directory),
         },
         cluster,

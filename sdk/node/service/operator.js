@@ -38,13 +38,14 @@ async function* pagesOf(send, request) {
 /* `service` is from hostedOf(), and `directory` is its data directory. */
 export async function backupsOf({ program, backups }, directory) {
     const list = async (dir, isBeforeUpgrade) =>
-        (await operate("listBackups", { path: dir, name: program })).map(
-            ({ name, timeUs, index, size }) => ({
+        (await operate("listBackups", { path: dir, name: program, dataDir: directory })).map(
+            ({ name, timeUs, index, size, isForeign }) => ({
                 path: join(dir, name),
                 time: new Date(timeUs / 1000),
                 index,
                 size,
                 isBeforeUpgrade,
+                isForeign,
             }),
         );
     const files = await list(join(directory, "upgrades"), true);

@@ -98,6 +98,7 @@ CALLS = {
     "shard_of": "shardOf",
     "backup_open": "openBackup",
     "backup_list": "backups",
+    "backup_list_with": "backups",
     "node_name": "name",
     "cluster_open": "Cluster",
     "cluster_connect": "Cluster",

@@ -194,23 +194,24 @@ static void add_backup(const struct zmqnet_backup_file *file, void *list)
 {
     PyGILState_STATE gil = PyGILState_Ensure();
     if (*(PyObject **)list)
-        py_append(list,
-                  Py_BuildValue("NKKK", PyUnicode_DecodeFSDefault(file->name),
-                                (unsigned long long)file->bytes, (unsigned long long)file->time_us,
-                                (unsigned long long)file->index));
+        py_append(list, Py_BuildValue(
+                            "NKKKN", PyUnicode_DecodeFSDefault(file->name),
+                            (unsigned long long)file->bytes, (unsigned long long)file->time_us,
+                            (unsigned long long)file->index, PyBool_FromLong(file->is_foreign)));
     PyGILState_Release(gil);
 }
 
-/* list_backups(directory, log). The result has the members of each struct zmqnet_backup_file. */
+/* list_backups(directory, log, service_directory). The result has the members of each struct
+ * zmqnet_backup_file. */
 static PyObject *list_backups(PyObject *module, PyObject *args)
 {
     struct zmqnet_diag diag;
-    const char *dir, *log;
+    const char *dir, *log, *service_dir;
     int status;
-    if (!PyArg_ParseTuple(args, "ys", &dir, &log))
+    if (!PyArg_ParseTuple(args, "ysy", &dir, &log, &service_dir))
         return NULL;
     PyObject *files = PyList_New(0);
-    PY_BLOCKING(status = zmqnet_backup_list(dir, log, add_backup, &files, &diag));
+    PY_BLOCKING(status = zmqnet_backup_list_with(dir, log, service_dir, add_backup, &files, &diag));
     if (status == 0 || !files)
         return succeed(files);
     Py_DECREF(files);

@@ -136,7 +136,7 @@ COUNTERPARTS = {
     "command(internal)": "txn_enter",
     "Task.call": "raft_call.authority",
     "open_backup": "backup_open backup_close",
-    "Operator.backups": "backup_list",
+    "Operator.backups": "backup_list backup_list_with",
     "Watch.close": "raft_cancel_query raft_call.cancel_id",
     "counter_text": "counter_text",
     "Node.health": "health_get health_free",

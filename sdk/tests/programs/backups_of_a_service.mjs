@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { enqueue, open, openBackup, service, setTimer, table } from "zmqnet";
+import { Cluster, enqueue, open, openBackup, service, setTimer, table } from "zmqnet";
 
 const definition = {
     name: "Notes",
@@ -30,9 +30,11 @@ const Notes = service(definition);
 for (const backups of ["backups", {}, { dir: "b", every: 1500 }, { dir: "b", often: 1 }])
     await assert.rejects(open(Notes, { backups }), TypeError);
 
-const backups = process.argv[2] === "option" ? { dir: "backups", every: 1000, keep: 5 } : undefined;
+const backups =
+    process.argv[2] === "option" ? { dir: "backups", every: 1000, keep: 500 } : undefined;
 const notes = await open(Notes, { name: "alpha", backups, paused: true, timeout: 60000 });
 await notes.put({ key: "a", text: "kept" });
+assert.equal(await notes.operator.machineName(), "alpha");
 const newest = () => {
     const names = existsSync("backups") ? readdirSync("backups") : [];
     return `backups/${names
@@ -62,4 +64,16 @@ before[before.length - 20] ^= 1;
 writeFileSync("corrupt", before);
 for (const path of ["corrupt", "missing"])
     assert.throws(() => openBackup(Notes, path), /cannot be read as a backup/);
+
+const isForeign = async ({ operator }) =>
+    (await operator.backups()).find(({ path }) => path === listed.path).isForeign;
+assert.equal(listed.isForeign, false);
+await new Cluster("other").create();
+const other = await open(Notes, { dataDir: "other", backups, paused: true, timeout: 60000 });
+const name = await other.operator.machineName();
+assert.ok((await other.health()).members.some((member) => member.name === name));
+assert.equal(await isForeign(other), true);
+await other.cluster.recover({ backup: listed.path });
+assert.equal(await isForeign(other), false);
+await other.close();
 console.log("the end");

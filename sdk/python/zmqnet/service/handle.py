@@ -238,8 +238,9 @@ class Handle[S]:
         return self._hosted.client
 
     def _operator(self) -> Operator:
-        self._host.notice_fork()
-        return Operator(self._hosted, self._host.settings.directory, self._timeout)
+        host = self._host
+        host.notice_fork()
+        return Operator(self._hosted, host.settings.directory, self._timeout, host.machine_name)
 
     def _call(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]

@@ -251,9 +251,12 @@ class Host:
         health = self._health
         if not health or health.verdict == "unavailable":
             return False
-        is_renamable = self._is_candidate and self.settings.is_managed
-        name = self._read("machine.json") if is_renamable else self.settings.name
+        name = self.machine_name()
         return any(p.code in UNFIT_CODES and p.machine == name for p in health.problems)
+
+    def machine_name(self) -> str:
+        is_renamable = self._is_candidate and self.settings.is_managed
+        return (is_renamable and self._read("machine.json")) or self.settings.name
 
     def not_ready(self) -> NoLeader:
         """The error for a wait that has lasted too long. Its message has no remedy, because the

@@ -77,15 +77,9 @@ class BackupFile:
     index: int  # of its last entry
     size: int  # in bytes
     is_before_upgrade: bool  # a migration has written it, so it has the previous release's data
-
-
-def list_backups(directory: Path, log: str, is_before_upgrade: bool) -> list[BackupFile]:
-    status, text, files = lib.list_backups(os.fsencode(directory), log)
-    check(status, text)
-    return [
-        BackupFile(pathlib.Path(directory, name), time_of(time_us), index, size, is_before_upgrade)
-        for name, size, time_us, index in files
-    ]
+    # It belongs to another installation than this machine's data, for example because it was taken
+    # before a join. Always False while the machine has no data.
+    is_foreign: bool = False
 
 
 class Operator:
@@ -98,9 +92,16 @@ class Operator:
     the items that are suspended, or that have failed 5 times in a row. "future" means the timers
     that were set for an absolute time while the clock was wrong."""
 
-    def __init__(self, hosted: Hosted, directory: pathlib.Path, timeout: float) -> None:
+    def __init__(
+        self,
+        hosted: Hosted,
+        directory: pathlib.Path,
+        timeout: float,
+        machine_name: typing.Callable[[], str],
+    ) -> None:
         self._hosted = hosted
         self._directory = directory
+        self._machine_name = machine_name
         self._client = hosted.client
         self._timeout = timeout
 
@@ -151,16 +152,33 @@ class Operator:
         reply = self._command({"admin": "shorten_keys", "lifetime_us": lifetime_us})
         return MICROSECOND * int(reply["lifetime_us"])
 
+    def machine_name(self) -> str:
+        """Return the name under which the health report lists this machine. A join may change it.
+        The name is "" in a client, and before the first start of a machine without the option
+        `name`. The call needs no running replica."""
+        return self._machine_name()
+
     def backups(self) -> list[BackupFile]:
         """Return the service's backups on this machine, with the latest data first. These are the
         files *.backup in the directory of the option `backups`, and the backups from before the
         last upgrades. The call needs no running replica. It reads only the start of each file, and
         omits a file whose start is corrupt."""
-        hosted = self._hosted
-        files = list_backups(self._directory / "upgrades", hosted.program, True)
-        if hosted.backups:
-            files += list_backups(hosted.backups.directory, hosted.program, False)
+        files = self._list_backups(self._directory / "upgrades", True)
+        if self._hosted.backups:
+            files += self._list_backups(self._hosted.backups.directory, False)
         return sorted(files, key=lambda file: (file.time, file.index), reverse=True)
+
+    def _list_backups(self, directory: Path, is_before_upgrade: bool) -> list[BackupFile]:
+        status, text, files = lib.list_backups(
+            os.fsencode(directory), self._hosted.program, os.fsencode(self._directory)
+        )
+        check(status, text)
+        return [
+            BackupFile(
+                pathlib.Path(directory, name), time_of(us), index, size, is_before_upgrade, foreign
+            )
+            for name, size, us, index, foreign in files
+        ]
 
     def _change(
         self, action: str, ids: tuple[str, ...], call: str | None, is_all: bool, state: State
@@ -215,6 +233,10 @@ class AsyncOperator:
     async def shorten_keys(self, lifetime: Duration | None) -> datetime.timedelta:
         """See Operator.shorten_keys()."""
         return await asyncio.to_thread(self._operator.shorten_keys, lifetime)
+
+    async def machine_name(self) -> str:
+        """See Operator.machine_name()."""
+        return await asyncio.to_thread(self._operator.machine_name)
 
     async def backups(self) -> list[BackupFile]:
         """See Operator.backups()."""
