@@ -187,6 +187,24 @@ void zn_outage_no_majority(struct zn_findings *f, size_t working_n, size_t of_n,
     ZN_IF_LOST(f, RECOVER);
 }
 
+/* A recovery needs a replica with a state, which a witness does not have. */
+static void report_no_majority(struct zn_findings *f, const struct zn_survey_log *r,
+                               const struct census *c)
+{
+    bool has_state = false;
+    ZN_SURVEY_EACH (r, name, own) {
+        const enum zmqnet_role role = zn_survey_role(r, name);
+        has_state |=
+            role != ZMQNET_ROLE_WITNESS && (role != ZMQNET_ROLE_NONE || own->last_index > 0);
+    }
+    zn_outage_no_majority(f, c->working_n, c->voters_n, has_state);
+    if (has_state || c->voters_n == 1)
+        return;
+    ZN_ADVISE(f, "No machine that answers has the data. Only if all members are lost for good, "
+                 "restore a backup.");
+    ZN_IF_LOST(f, RESTORE);
+}
+
 static void report_no_space(struct zn_findings *f)
 {
     ZN_FOUND(f, NO_SPACE, FIX_CAUSES, "", true,
@@ -332,7 +350,7 @@ static bool check_writes(struct zn_findings *f, const struct zn_survey_log *r,
         if (c->working_n + c->overflowed_n >= majority && c->silent_n == 0)
             report_no_space(f);
         else
-            zn_outage_no_majority(f, c->working_n, c->voters_n, true);
+            report_no_majority(f, r, c);
     } else if (!zn_survey_has_leader(r) && would_know_leader(r)) {
         report_no_leader(f, r, c);
     } else if (c->full_n > 0 && c->working_n - c->full_n < majority) {
@@ -442,5 +460,9 @@ size_t zn_outage_check_mesh(struct zn_findings *f, const struct zn_survey *surve
              "%zu are needed.",
              reached_n, of_n, reached_n == 1 ? "is" : "are", of_n / 2 + 1);
     ZN_ADVISE(f, "Start the other replicas, or repair the network between them.");
+    if (f->is_managed) { /* it cannot remove the lost machines without a majority */
+        zn_findings_advise_recovering(f, "Only if they are lost for good");
+        ZN_IF_LOST(f, RECOVER);
+    }
     return 0;
 }

@@ -140,7 +140,8 @@ static void advise_on_fault(struct zn_findings *f, const struct zn_survey_log *r
     case ZN_CONDITION_BLOCKED: ZN_ADVISE(f, "The replica reports: %s.", own->blocker); break;
     case ZN_CONDITION_DIRECTORY_REMOVED:
         ZN_ADVISE(f, "The data directory was removed. Keep the replica running, and create an "
-                     "empty directory at the same path.");
+                     "empty directory at the same path. For a service, also create its "
+                     "subdirectory `log`.");
         break;
     case ZN_CONDITION_DISK_OVERFLOWED:
     case ZN_CONDITION_DISK_FAILED:
