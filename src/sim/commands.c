@@ -11,8 +11,6 @@
 #include "base/limits.h"
 #include "base/units.h"
 #include "disk/files/snapshot_file.h"
-#include "log/admin/diagnosis.h"
-#include "log/admin/findings.h"
 #include "log/admin/reload.h"
 #include "log/admin/survey.h"
 #include "log/backup/client.h"
@@ -26,12 +24,10 @@
 #include "sim/workload.h"
 
 #define TIMEOUT_MS 3000
-#define BACKUP_MS 50000              /* then the check of liveness gets its turn */
-#define BACKUP_PATH "/data/backup"   /* unlike /etc, it has faults */
-#define FAILOVER_MS 28000            /* less than a client waits for its only source */
-#define AFTERMATH_US (5 * ZN_SECOND) /* of a fault: restarts, and pauses between retries */
+#define BACKUP_MS 50000            /* then the check of liveness gets its turn */
+#define BACKUP_PATH "/data/backup" /* unlike /etc, it has faults */
+#define FAILOVER_MS 28000          /* less than a client waits for its only source */
 #define GREEDY_CHUNKS 500
-#define STALL_FAILURES 5 /* failed appends that prove a stall */
 
 struct client {
     zmqnet_node *node;
@@ -278,23 +274,6 @@ static bool shard_is_healthy(struct survey *survey, unsigned log)
     return true;
 }
 
-/* The answers show a cluster that works, so their diagnosis must not say that writes have stopped.
- * Only full disks and slow transactions stop writes at replicas that are ready. */
-static void check_diagnosis(const struct zn_survey *answers)
-{
-    for (size_t i = 0; i < answers->n; i++)
-        for (size_t k = 0; answers->asked[i].status && k < answers->asked[i].status->logs_n; k++)
-            if (answers->asked[i].status->logs[k].executing_s != 0)
-                return;
-    zmqnet_health *health;
-    int rc = zn_diagnose(answers, NULL, &health);
-    assert(rc == 0);
-    if (health->verdict == ZMQNET_VERDICT_UNAVAILABLE &&
-        zmqnet_health_problem(health, 0)->code != ZMQNET_PROBLEM_NO_SPACE)
-        SIM_FAIL(HEALTH, NULL, "all replicas are ready, but the report says: %s", health->summary);
-    zmqnet_health_free(&health);
-}
-
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
     ask_all(survey, client);
@@ -307,8 +286,6 @@ static bool cluster_is_healthy(struct survey *survey, const struct client *clien
         memset(survey->complete, 0, sizeof survey->complete);
     for (unsigned log = 0; log < sim_world.plan->logs && !sim_is_sharded(); log++)
         is_healthy = is_healthy && log_has_caught_up(survey, log);
-    if (is_healthy && !sim_is_excused(SIM_CLAUSE_DIAGNOSIS, nullptr, sim_now_us()))
-        check_diagnosis(&survey->answers);
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
         zmqnet_status_free(&survey->of[i]);
     return is_healthy;
@@ -342,73 +319,12 @@ bool sim_command_is_complete(void)
 
 /* ---- health ---- */
 
-static bool calls_for_person(const zmqnet_health *health)
+bool sim_command_read_health(struct sim_reading *reading)
 {
-    for (size_t i = 0; i < health->problems_n; i++) {
-        const struct zmqnet_problem *problem = zmqnet_health_problem(health, i);
-        if (problem->needs_person &&
-            zn_findings_verdict_of(problem->code) == ZMQNET_VERDICT_UNAVAILABLE)
-            return true;
-    }
-    return false;
-}
-
-/* What each log had done when the operator began to watch it. */
-struct baseline {
-    uint64_t lengths[SIM_LOGS_MAX];
-    uint64_t failures[SIM_LOGS_MAX]; /* failures during a fault prove nothing, and move this */
-};
-
-/* Returns the log that has applied nothing new, and at which the most appends have failed. Returns
- * -1 if every log has applied something. A log without failures may just have had no calls. */
-static int find_stalled_log(struct baseline *before, uint64_t *failures_n)
-{
-    int stalled = -1;
-    *failures_n = 0;
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        if (sim_is_excused(SIM_CLAUSE_STALLS, nullptr, sim_now_us()))
-            before->failures[log] = sim_workload_failed_appends(log);
-        uint64_t n = sim_workload_failed_appends(log) - before->failures[log];
-        if (sim_history_length(log) == before->lengths[log] && n >= *failures_n) {
-            stalled = (int)log;
-            *failures_n = n;
-        }
-    }
-    return stalled;
-}
-
-void sim_command_check_health(void)
-{
-    if (!sim_world.plan->checks_health || sim_world.load != SIM_LOAD_FULL)
-        return;
-    struct baseline before;
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        before.lengths[log] = sim_history_length(log);
-        before.failures[log] = sim_workload_failed_appends(log);
-    }
-    struct client client = client_open(NULL);
-    struct sim_wait wait = sim_wait_for(NULL);
-    for (;;) {
-        uint64_t failures_n;
-        int log = find_stalled_log(&before, &failures_n);
-        uint64_t calm_us = sim_max(wait.since_us, sim_world.faults_until_us);
-        if (log < 0 || (failures_n == 0 && sim_now_us() > calm_us + 2 * AFTERMATH_US))
-            break;
-        zmqnet_health *health;
-        int rc = zmqnet_health_get(client.node, NULL, 0, &health);
-        assert(rc == 0);
-        bool is_reported = calls_for_person(health);
-        if (is_reported)
-            sim_note(SIM_STORY, "OPERATOR", "reads: %s", health->summary);
-        else if (sim_is_overdue(&wait) && failures_n >= STALL_FAILURES)
-            SIM_FAIL(HEALTH, NULL, "log %d: makes no progress, but the report calls nobody: %s",
-                     log, health->summary);
-        zmqnet_health_free(&health);
-        if (is_reported || sim_is_overdue(&wait))
-            break;
-        sim_keep_waiting(&wait, "log %d: makes no progress", log);
-    }
+    struct client client = client_open(nullptr);
+    int rc = sim_report_read(client.node, sim_workload_try_append, reading);
     zmqnet_close(&client.node);
+    return rc == 0;
 }
 
 /* Returns the name of a quarantined file in or below this directory, or NULL. */

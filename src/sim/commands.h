@@ -7,6 +7,7 @@
 #ifndef ZN_SIM_COMMANDS_H
 #define ZN_SIM_COMMANDS_H
 
+#include "sim/report.h"
 #include "sim/world.h"
 
 /* Runs `zmqnet reload` for one replica, until that replica uses the operator's peers file. */
@@ -14,10 +15,8 @@ void sim_command_reload(const struct sim_host *replica);
 /* Runs `zmqnet wait --log`. Returns when every replica is ready and reaches all other replicas, and
  * each log has committed the members of the peers file. */
 void sim_command_wait(void);
-/* With the setting `checks_health`, stops the operator until every log has applied a new append, or
- * until the health report says that writes have stopped and that a person is needed. Fails the run
- * if neither happens after the faults have ended, although appends keep failing. */
-void sim_command_check_health(void);
+/* Runs `zmqnet status`, as a sim_reader of report.h. */
+bool sim_command_read_health(struct sim_reading *reading);
 /* Waits until no listed replica has a quarantined file, as an operator would with `zmqnet
  * inspect`. */
 void sim_command_await_no_quarantine(void);

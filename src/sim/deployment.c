@@ -42,6 +42,13 @@ struct sim_path sim_path_of_data(unsigned log)
     return numbered("/data/log", log < sim_world.plan->sharing ? 0 : log);
 }
 
+struct sim_path sim_path_of_top_directory(void)
+{
+    if (sim_is_managed() || sim_world.plan->service_open)
+        return (struct sim_path){SIM_MACHINE_DIR};
+    return sim_path_of_data(0);
+}
+
 struct sim_path sim_path_of_subdirectory(unsigned log)
 {
     struct sim_path path = sim_path_of_data(log);

@@ -21,6 +21,8 @@ struct sim_path sim_path_of_key(const char *owner);
 struct sim_path sim_path_of_data(unsigned log);
 struct sim_path sim_path_of_subdirectory(unsigned log);
 struct sim_path sim_path_of_backup(unsigned log);
+/* Returns the directory that the operator has given to the program for its first log. */
+struct sim_path sim_path_of_top_directory(void);
 
 /* Lists the hosts of the plan in the peers file, and gives each host its files. */
 void sim_deploy_first(void);

@@ -43,9 +43,8 @@ struct sim_host;
     X(WAITS, LIVENESS, IF_VIOLATED, 0, "each wait ends")                                           \
     X(BACKUPS, LIVENESS, ALWAYS, 5, "no replica refuses a backup")                                 \
     X(SHARE, LIVENESS, ALWAYS, 0, "a stop does not wait for a share that hangs")                   \
-    X(STALLS, HEALTH, ALWAYS, 0, "a stall is reported")                                            \
-    X(CLIENT_STALLS, HEALTH, ALWAYS, 0, "a client's failed appends count as a stall")              \
-    X(DIAGNOSIS, HEALTH, ALWAYS, 0, "a working cluster is not reported as stalled")                \
+    X(VERDICT, HEALTH, ALWAYS, 5, "the verdict says whether writes succeed")                       \
+    X(SMALL_WRITES, HEALTH, IF_VIOLATED, 0, "full disks stop small writes too")                    \
     X(SHEDDING, OVERLOAD, ALWAYS, 0, "an append that is shed ends as full")                        \
     X(STREAM, OVERLOAD, ALWAYS, 0, "a stream of transactions recovers from a stall")               \
     X(LONG_POLLS, OVERLOAD, ALWAYS, 0, "an append overtakes long polls")                           \
@@ -81,8 +80,9 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
 #define SIM_OFF_CALM                                                                               \
     (SIM_OFF(CALLS) | SIM_OFF(FIRST_TRIES) | SIM_OFF(RETRIES) | SIM_OFF(CONNECTIONS) |             \
      SIM_OFF(VIEWS))
-#define SIM_OFF_FAULTY                                                                             \
-    (SIM_OFF_CALM | SIM_OFF(WAITS) | SIM_OFF(BACKUPS) | SIM_OFF(STALLS) | SIM_OFF(SCRUBS))
+/* The verdict must be right during a recipe too, but not while the cluster is changing. */
+#define SIM_OFF_UNSTEADY (SIM_OFF_CALM | SIM_OFF(VERDICT))
+#define SIM_OFF_FAULTY (SIM_OFF_UNSTEADY | SIM_OFF(WAITS) | SIM_OFF(BACKUPS) | SIM_OFF(SCRUBS))
 #define SIM_OFF_RECIPE (SIM_OFF_CALM | SIM_OFF(COSTS) | SIM_OFF(EXACT_TIME) | SIM_OFF(SCRUBS))
 #define SIM_OFF_EXITS (SIM_OFF(NO_EXIT) | SIM_OFF(NO_DAMAGE_EXIT) | SIM_OFF(NO_UNLISTED_EXIT))
 
@@ -94,7 +94,7 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
 #define SIM_REASONS(X)                                                                             \
     X(FAULT, EVENT, "a fault is active", SIM_OFF_FAULTY | SIM_OFF(CLEAN_STOP))                     \
     X(MILD_FAULT, EVENT, "the nemesis sends SIGTERM or a burst", SIM_OFF_FAULTY)                   \
-    X(DELAY, EVENT, "a fault has delayed a packet or a disk call", SIM_OFF_CALM)                   \
+    X(DELAY, EVENT, "a fault has delayed a packet or a disk call", SIM_OFF_UNSTEADY)               \
     X(FAILED_CALL, EVENT, "a system call has failed", SIM_OFF_EXITS)                               \
     X(STALE_CLOCKS, EVENT, "a fault may delay the reports of clocks", SIM_OFF(EXACT_TIME))         \
     X(PAUSE, EVENT, "the host is paused",                                                          \
@@ -106,11 +106,12 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
     X(SLOW_HOST, EVENT, "the host's disk or link is held up", SIM_OFF(SHARE))                      \
     X(NO_SPACE, EVENT, "a fault fills the disk", SIM_OFF(WAL_SPACE))                               \
     X(NO_DELETION, EVENT, "a fault may prevent a deletion", SIM_OFF(INCOMING))                     \
-    X(KILL, EVENT, "a recipe or a second SIGTERM kills a process", SIM_OFF(CLEAN_STOP))            \
-    X(RESTART, EVENT, "a process starts or stops", SIM_OFF_CALM | SIM_OFF(COSTS))                  \
+    X(KILL, EVENT, "a recipe or a second SIGTERM kills a process",                                 \
+      SIM_OFF(CLEAN_STOP) | SIM_OFF(VERDICT))                                                      \
+    X(RESTART, EVENT, "a process starts or stops", SIM_OFF_UNSTEADY | SIM_OFF(COSTS))              \
     X(RECIPE, EVENT, "the operator follows a recipe", SIM_OFF_RECIPE | SIM_OFF(CLEAN_STOP))        \
     X(DEPLOY, EVENT, "the operator restarts the replicas in turn", SIM_OFF_RECIPE)                 \
-    X(BURST, EVENT, "a burst of large transactions drains", SIM_OFF_CALM)                          \
+    X(BURST, EVENT, "a burst of large transactions drains", SIM_OFF_UNSTEADY)                      \
     X(REVOKED_KEY, EVENT, "the host's key is revoked", SIM_OFF_EXITS)                              \
     X(WRONG_START, EVENT, "the host has the wrong program, data or backup", SIM_OFF_EXITS)         \
     X(LISTED_AGAIN, EVENT, "the host may have a peers file without its name",                      \
@@ -125,9 +126,10 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
       SIM_OFF(NO_DIVERGENCE) | SIM_OFF(HISTORY) | SIM_OFF(INVARIANTS))                             \
     X(DIVERGENCE, EVENT, "a recipe makes replicas diverge", SIM_OFF(NO_DIVERGENCE))                \
     X(UNRELATED_LOGS, EVENT, "a recipe connects two unrelated logs", SIM_OFF(NO_CONFLICT))         \
-    X(STRANDED_CLIENTS, EVENT, "the clients lack the only replica's address",                      \
-      SIM_OFF(CLIENT_STALLS))                                                                      \
-    X(OVERLOAD, SETTING, "the load is too high for the link or the runner", SIM_OFF_CALM)          \
+    X(DAMAGE, EVENT, "the operator causes or repairs damage", SIM_OFF(VERDICT))                    \
+    X(OVERLOAD, SETTING, "the load is too high for the link or the runner", SIM_OFF_UNSTEADY)      \
+    X(LITTLE_ROOM, SETTING, "a small disk has no room for the longest entry",                      \
+      SIM_OFF(SMALL_WRITES))                                                                       \
     X(SLOW_COMMITS, SETTING, "a commit may take longer than a stop", SIM_OFF(CLEAN_STOP))          \
     X(DRIFT, SETTING, "clocks drift",                                                              \
       SIM_OFF(EXACT_TIME) | SIM_OFF(SHEDDING) | SIM_OFF(STREAM) | SIM_OFF(STEADY_LEADER))          \
@@ -142,8 +144,8 @@ constexpr unsigned SIM_REST_OF_RUN = 1000000; /* an aftermath that outlasts any 
     X(STATE_ON_DISK, SETTING, "a state on disk replays no results", SIM_OFF(RETRIES))              \
     X(SEVERAL_CLUSTERS, SETTING, "a managed run has several clusters", SIM_OFF(LOG_ID))            \
     X(USER_PROGRAM, SETTING, "the program is a user's",                                            \
-      SIM_OFF(STOP_TIME) | SIM_OFF(HEAP) | SIM_OFF(ENTRIES) | SIM_OFF(DIAGNOSIS) |                 \
-          SIM_OFF(THREADS) | SIM_OFF(MINIMUMS))
+      SIM_OFF(STOP_TIME) | SIM_OFF(HEAP) | SIM_OFF(ENTRIES) | SIM_OFF(THREADS) |                   \
+          SIM_OFF(MINIMUMS))
 
 enum sim_clause {
 #define X(name, check, asks, aftermath_s, text) SIM_CLAUSE_##name,

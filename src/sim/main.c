@@ -13,6 +13,7 @@
 #include "sim/leadership.h"
 #include "sim/managed/managed.h"
 #include "sim/program.h"
+#include "sim/recipes/recipes.h"
 #include "sim/rollouts.h"
 #include "sim/swarm.h"
 #include "sim/transactions.h"
@@ -65,6 +66,7 @@ static void draw(struct sim_plan *plan, uint32_t seed)
     bool is_managed = seed % 2 == 0 || seed >= SIM_MANAGED_SEEDS;
     if (is_managed && seed < SIM_SHARDED_SEEDS) {
         sim_managed_draw(plan, seed);
+        sim_swarm_draw_mishap(plan);
         return;
     }
     uint32_t slot = seed / 2 % 5;
@@ -87,6 +89,8 @@ static void draw(struct sim_plan *plan, uint32_t seed)
     sim_swarm_draw_health(plan);
     sim_swarm_draw_runner(plan);
     sim_swarm_draw_backups(plan);
+    if (!plan->origin)
+        sim_swarm_draw_mishap(plan);
 }
 
 static void check_that_calls_succeed(void)
@@ -125,6 +129,8 @@ static void check_recovery(void)
     sim_watchers_await_last_value();
     sim_transactions_check_status();
     sim_command_await_no_quarantine();
+    /* This comes last, because an action could hide that the cluster does not heal by itself. */
+    sim_recipe_follow_report();
 }
 
 static void *make_calls(void *arg)

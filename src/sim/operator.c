@@ -168,6 +168,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_OMIT_LOG: sim_recipe_omit_log(host, step->amount); break;
     case SIM_DO_STALE_DISK: sim_recipe_put_back_image(host); break;
     case SIM_DO_REVERT_ALL: sim_recipe_revert_all(host, step->amount == 1); break;
+    case SIM_DO_MISHAP: sim_recipe_mishap(host, step->amount); break;
     case SIM_DO_UNMOUNT_ALL: sim_recipe_unmount_all(); break;
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE:

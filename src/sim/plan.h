@@ -127,7 +127,7 @@
     X(body_bytes, 64, 8, 1 << 20) /* maximum size of a body */                                     \
     /* Selects a check of whitebox/cost_hooks.c. Random seeds never set it. */                     \
     X(checks_costs, 0, 0, 4)                                                                       \
-    /* The operator reads the health report at each break in a recipe (commands.h). */             \
+    /* The operator reads the health report at each break in a recipe (report.h). */               \
     X(checks_health, 0, 0, 1)                                                                      \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
@@ -281,6 +281,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* `amount` times, a file becomes unreadable, or is truncated or deleted. */                   \
     X(LOSE_FILE, "lose-file", OPERATOR, 4)                                                         \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12) /* `amount` is the number of flips */                    \
+    /* Causes damage, and leaves it to the health report. `amount` is an enum sim_mishap. */       \
+    X(MISHAP, "mishap", OPERATOR, 0)                                                               \
     /* JOIN to RECOVER are recipes for a managed cluster (managed/recipes.h). */                   \
     X(JOIN, "join", OPERATOR, 3) /* `amount` is an enum sim_join */                                \
     X(JOIN_RACE, "join-race", OPERATOR, 0)                                                         \
@@ -346,6 +348,29 @@ enum sim_release_kind {
     SIM_RELEASE_RISKS_DUPLICATES, /* the rows may not fit its unique index */
     SIM_RELEASE_INCOMPATIBLE,
     SIM_RELEASE_KINDS,
+};
+
+/* The damage of the action "mishap" (recipes/mishaps.c). If it is impossible in the cluster, the
+ * recipe chooses another. A majority includes the target. */
+enum sim_mishap {
+    SIM_MISHAP_ANY,
+    SIM_MISHAP_STOPPED,
+    SIM_MISHAP_STOPPED_MAJORITY,
+    SIM_MISHAP_LOST, /* 3: for good */
+    SIM_MISHAP_LOST_MAJORITY,
+    SIM_MISHAP_LOST_LATEST, /* a witness had stood in for the other member */
+    SIM_MISHAP_EMPTY,       /* 6: the machine returns with an empty disk */
+    SIM_MISHAP_EMPTY_MAJORITY,
+    SIM_MISHAP_CLOSED_LOG, /* the program runs without its last log */
+    SIM_MISHAP_FULL_DISK,  /* 9 */
+    SIM_MISHAP_FULL_MAJORITY,
+    SIM_MISHAP_CUT_OFF,
+    SIM_MISHAP_STALE_FILE, /* 12: the machine misses the addition of a replica */
+    SIM_MISHAP_HALF_UPGRADE,
+    SIM_MISHAP_REMOVED, /* the machine is removed from a managed cluster, and keeps running */
+    SIM_MISHAP_MOVED,   /* 15: the machines of a managed cluster exchange their addresses */
+    SIM_MISHAP_DELETED, /* the data directory of a running replica is deleted */
+    SIM_MISHAPS,
 };
 
 static inline bool sim_action_is_rollout(enum sim_action action)

@@ -184,6 +184,7 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_REVERT_ALL: /* the checks can rewind only one log, and no records or backups */
         return has_state && is_expendable && cluster->is_built_in && plan->logs == 1 &&
                !plan->transactions && plan->backups_s == 0;
+    case SIM_DO_MISHAP: return is_replica && cluster->is_built_in;
     case SIM_DO_UNMOUNT_ALL: return cluster->is_built_in;
     case SIM_DO_LOSE_DISK:
     case SIM_DO_STALE_DISK:

@@ -87,6 +87,7 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     else if (fitted.logs == 0)
         fitted.logs = 1;
     if (!sim_world.subject->is_built_in) {
+        fitted.checks_health = 0;
         fitted.core = 0;
         fitted.service_open = 0;
         fitted.shard_replicas = 0;

@@ -87,6 +87,10 @@ struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
 {
     struct zn_disk_budget budget = real_zn_disk_budget(facts);
     const struct sim_machine *machine = sim_this_machine();
+    if (machine->hardware.disk_fills && budget.room_bytes < ZN_RAFT_ENTRY_BYTES_MAX)
+        sim_excuse(SIM_REASON_LITTLE_ROOM, sim_this_host(), SIM_UNTIL_ENDED);
+    else
+        sim_excuse_end(SIM_REASON_LITTLE_ROOM, sim_this_host());
     if (machine->hardware.disk_fills || sim_machine_has(machine, SIM_FAULT_FULL_DISK))
         return budget;
     return (struct zn_disk_budget){

@@ -13,6 +13,7 @@
 #define MANY_SHARDS_ONE_IN 20 /* of the plans that have shards, and few steps */
 #define MANY_SHARDS_STEPS_MAX 16
 #define MANY_SHARDS_RECIPES_MAX 2
+#define MISHAP_ONE_IN 4
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
 static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
@@ -103,7 +104,8 @@ static enum sim_action draw_action(struct zn_rand *r, enum sim_actor actor)
         enum sim_action action = below(r, sim_actions_n);
         bool is_for_shards = action >= SIM_DO_RESHUFFLE && action <= SIM_DO_HUNG_SHARDS;
         bool is_for_plans = action == SIM_DO_REVERT_ALL; /* few random clusters allow it */
-        if (sim_actions[action].actor == actor && !is_for_shards && !is_for_plans &&
+        bool is_last = action == SIM_DO_MISHAP;          /* sim_swarm_draw_mishap() */
+        if (sim_actions[action].actor == actor && !is_for_shards && !is_for_plans && !is_last &&
             !sim_action_is_rollout(action) && !sim_action_is_managed(action))
             return action;
     }
@@ -1134,6 +1136,21 @@ void sim_swarm_draw_health(struct sim_plan *plan)
     zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 2);
     if (plan->checks_costs == 0 && one_in(&r, 4))
         plan->checks_health = 1;
+}
+
+void sim_swarm_draw_mishap(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ((uint64_t)plan->seed << 32) + 6);
+    if (!one_in(&r, MISHAP_ONE_IN) || plan->logs > SIM_PLAIN_LOGS_MAX)
+        return;
+    struct sim_step step = {.at_ms = 2000, .action = SIM_DO_MISHAP, .role = ZMQNET_ROLE_MEMBER};
+    for (size_t i = 0; i < plan->steps_n; i++)
+        if (sim_actions[plan->steps[i].action].actor == SIM_OPERATOR)
+            step.at_ms = plan->steps[i].at_ms;
+    step.target = one_in(&r, 3) ? SIM_TARGET_LEADER : SIM_TARGET_ALL;
+    step.for_ms = any_magnitude(&r, 8000);
+    sim_plan_add(plan, &step);
 }
 
 void sim_swarm_draw_backups(struct sim_plan *plan)

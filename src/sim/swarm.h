@@ -33,6 +33,8 @@ void sim_swarm_draw_opening(struct sim_plan *plan);
 void sim_swarm_draw_runner(struct sim_plan *plan);
 /* Makes the operator of one seed in four read the health report. */
 void sim_swarm_draw_health(struct sim_plan *plan);
+/* Gives some plans a mishap. It is their last recipe, because fit.c cannot predict its outcome. */
+void sim_swarm_draw_mishap(struct sim_plan *plan);
 /* Turns on scheduled backups in some plans, without changing anything else. */
 void sim_swarm_draw_backups(struct sim_plan *plan);
 /* sim_swarm_draw_for_user() draws a plan for a user's program with these traits. The plan is short,

@@ -64,6 +64,9 @@ void sim_work_note_stop(const struct sim_host *host);
 void sim_work_expect_copies(void);
 void sim_work_let_resume(void);
 
+/* Asks for `zmqnet reset-clock` in each log. */
+void sim_work_reset_clocks(void);
+
 /* At the console, after the last fault: stops all calls, and waits until each timer has fired, each
  * task is done, and the periodic command has run again. Then resumes the calls. */
 void sim_work_await_all(void);

@@ -315,20 +315,19 @@ static bool is_postponed(const zmqnet_result *result)
     return sim_uses_core() && result->status == 0 && result->code == ZMQNET_CODE_NOT_YET;
 }
 
-static uint64_t failed_appends_n[SIM_LOGS_MAX];
-
-uint64_t sim_workload_failed_appends(unsigned log) { return failed_appends_n[log]; }
-
-/* The calls of a replica that was removed, or has yet to be added to a running log, fail although
- * the log works. So do the calls of a client that has the address of no replica. */
-static bool is_at_outsider(const struct call *call)
+bool sim_workload_try_append(zmqnet_node *client, unsigned log, uint32_t timeout_ms)
 {
-    const struct sim_host *host = call->at->host;
-    if (!host->is_replica)
-        return sim_is_excused(SIM_CLAUSE_CLIENT_STALLS, host, sim_now_us());
-    bool is_newcomer =
-        sim_verdict_replica(call->at)->term == 0 && sim_history_length(call->at->number) > 0;
-    return !host->listing.listed || is_newcomer;
+    const struct zmqnet_raft_call options = {.timeout_ms = timeout_ms};
+    struct sim_body *body = sim_body_new(0);
+    body->append.floor = sim_history_floor(log);
+    void *data = sim_body_encode(body);
+    zmqnet_result *result = nullptr;
+    int rc = zmqnet_raft_submit(client, sim_log_name(log), data, body->bytes, &options, &result);
+    const bool succeeds = rc == 0 && !is_postponed(result);
+    sim_note(SIM_DETAIL, "OPERATOR", "log %u: an append ends: %s", log, zmqnet_error_name(rc));
+    zmqnet_result_free(&result);
+    sim_free(data);
+    return succeeds;
 }
 
 static void appended(const zmqnet_result *result, void *arg)
@@ -340,8 +339,6 @@ static void appended(const zmqnet_result *result, void *arg)
     if (take_refusal(call, result))
         return;
     call_end(call, status, result->cause);
-    failed_appends_n[call->at->number] +=
-        status != 0 && !is_at_outsider(call) && sim_availability_suffices(call->timeout_ms);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
         if (call->kind == APPEND && !call->is_blocking)

@@ -23,9 +23,8 @@ void sim_workload_await_probes(void);
  * the last fault. */
 void sim_workload_burst_when_calm(void);
 
-/* Returns how many appends to this log have failed so far, at all hosts. Appends whose timeout is
- * too short for the hardware do not count. */
-uint64_t sim_workload_failed_appends(unsigned log);
+/* Makes one append through a client at the console, and returns whether it has succeeded. */
+bool sim_workload_try_append(zmqnet_node *client, unsigned log, uint32_t timeout_ms);
 
 /* Checks that no open call of the process is overdue. This is needed because the process may be
  * killed before the call ends. */

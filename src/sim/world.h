@@ -15,6 +15,7 @@
  *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
  *   commands.c    what `zmqnet reload`, `wait`, `status` and `backup` do
+ *   report.c      checks the health report, and performs its actions
  *   nemesis.c     faults
  *   service.c     main() of replicas and clients, and the service manager that restarts them
  *   product.c     opens and closes the services of a replica
@@ -214,6 +215,7 @@ struct sim_host {
     struct sim_machine *machine;
     struct sim_listing listing;
     unsigned disks_lost;
+    bool is_lost; /* the machine's data is gone for good, and only the operator knows that */
 
     bool enabled;                           /* the service manager keeps the process running */
     bool replace, restore, restore_as_copy; /* options with which the host opens its logs */

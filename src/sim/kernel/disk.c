@@ -387,6 +387,26 @@ struct sim_inode *sim_disk_replace(struct sim_disk *disk, const char *path, bool
     return inode;
 }
 
+static void delete_tree(struct sim_inode *directory, const char *name)
+{
+    struct sim_inode *inode = sim_directory_find(directory, name);
+    while (inode->links.n > 0) {
+        const struct sim_link child = inode->links.at[0];
+        delete_tree(inode, child.name);
+    }
+    inode->is_deleted = true;
+    sim_directory_rename(directory, name, "");
+    sim_directory_sync(directory);
+}
+
+void sim_disk_delete(struct sim_disk *disk, const char *path)
+{
+    const char *name;
+    struct sim_inode *directory = sim_disk_walk(disk, disk->root, path, &name);
+    assert(directory);
+    delete_tree(directory, name);
+}
+
 struct sim_disk *sim_disk_new(void)
 {
     struct sim_disk *disk = sim_alloc(sizeof *disk);

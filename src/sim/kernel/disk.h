@@ -38,6 +38,7 @@ struct sim_inode {
     bool is_directory;
     /* True for /etc and everything below it, which is always durable and has no faults. */
     bool is_reliable;
+    bool is_deleted;  /* by sim_disk_delete(); no name can be created in such a directory */
     const void *lock; /* who holds flock(), or NULL */
 
     /* The fields of a file. */
@@ -77,6 +78,8 @@ struct sim_inode *sim_disk_find(struct sim_disk *disk, const char *path);
 /* Creates an empty file or directory that replaces whatever is at this path. The new name is
  * durable. */
 struct sim_inode *sim_disk_replace(struct sim_disk *disk, const char *path, bool is_directory);
+/* Durably deletes a directory and everything below it, like `rm -r`. */
+void sim_disk_delete(struct sim_disk *disk, const char *path);
 
 /* Returns the inode with this name, which may be "." or "..". Returns NULL if the directory has no
  * such name. */

@@ -146,6 +146,10 @@ static bool look_up(int dir, const char *path, enum access access, struct lookup
         access = READS;
     bool works = access_disk(found->directory, access);
     found->inode = sim_directory_find(found->directory, found->name);
+    if (works && !found->inode && found->directory->is_deleted) {
+        errno = ENOENT;
+        return false;
+    }
     if (!works && access == READS && found->inode)
         found->inode->read_errors_n++;
     else if (!works && access == READS)
@@ -195,13 +199,17 @@ void zn_fs_close(int *fd)
     *fd = -1;
 }
 
-/* Only needed for a subdirectory that is removed while it is open. The two descriptors can be
- * independent, because a directory has no lock or position that they would share. */
+/* Only needed for a directory that is removed while it is open, and for its lock. The caller closes
+ * `fd` next, so the two descriptors can be independent, and the lock can move to `to`. */
 int zn_fs_dup(int fd, int to)
 {
-    if (!file_of(fd)->inode->is_directory)
-        return sim_errno(ENOSYS);
-    file_of(to)->inode = file_of(fd)->inode;
+    const struct open_file *from = file_of(fd);
+    struct open_file *file = file_of(to);
+    if (file->inode->lock == file)
+        file->inode->lock = NULL;
+    file->inode = from->inode;
+    if (file->inode->lock == from)
+        file->inode->lock = file;
     return to;
 }
 

@@ -317,10 +317,8 @@ void sim_managed_readdress(struct sim_host *host)
     set_address(host, new_address());
 }
 
-/* The clients cannot find the cluster afterwards, so they get new files. */
-void sim_managed_readdress_all(bool exchanges)
+void sim_managed_move_all(bool exchanges)
 {
-    sim_managed_grow_to(2);
     uint32_t address = 0;
     SIM_EACH_REPLICA (host)
         if (host->listing.listed)
@@ -332,6 +330,20 @@ void sim_managed_readdress_all(bool exchanges)
         set_address(host, exchanges ? address : new_address());
         address = previous;
     }
+}
+
+void sim_managed_grant_all(void)
+{
+    SIM_EACH_HOST (client)
+        if (!client->is_replica && client->listing.listed)
+            sim_managed_grant(client);
+}
+
+/* The clients cannot find the cluster afterwards, so they get new files. */
+void sim_managed_readdress_all(bool exchanges)
+{
+    sim_managed_grow_to(2);
+    sim_managed_move_all(exchanges);
     sim_managed_take_break();
     struct sim_host *host = sim_fleet_any(NULL);
     sim_managed_aim_fault(host);
@@ -340,9 +352,8 @@ void sim_managed_readdress_all(bool exchanges)
     SIM_EACH_REPLICA (other)
         if (other->listing.listed)
             sim_managed_await_calls(other);
-    SIM_EACH_HOST (client)
-        if (!client->is_replica && client->listing.listed && !sim_world.plan->dns)
-            sim_managed_grant(client);
+    if (!sim_world.plan->dns)
+        sim_managed_grant_all();
 }
 
 /* The members leave last, because the removal of any machine needs two of them. */

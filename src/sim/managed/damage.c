@@ -7,6 +7,7 @@
 #include "sim/deployment.h"
 #include "sim/managed/documents.h"
 #include "sim/managed/ledger.h"
+#include "sim/managed/mishaps.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
 #include "sim/managed/recipes.h"
@@ -141,32 +142,14 @@ static void check_vote(struct sim_host *host)
         sim_service_start(absentees[--absentees_n]);
 }
 
-static bool has_appended_since(const struct sim_host *host, uint64_t since_us)
+/* Returns whether the health report has asked for a recovery. */
+static bool follow_report(struct sim_host *host, struct sim_recovery_terms terms)
 {
-    for (unsigned log = 0; log < sim_fleet_count_served_logs(host); log++)
-        if (sim_site_of(host)->appends[log].begun_us < since_us)
-            return false;
-    return true;
-}
-
-/* Waits until the machine serves the cluster's logs again, or until its health report asks for a
- * recovery. Returns true in the second case. */
-static bool needs_recovery(struct sim_host *host, uint64_t damaged_us)
-{
-    struct sim_site *site = sim_site_of(host);
-    struct sim_operation health = {.kind = SIM_OPERATION_HEALTH};
-    site->is_probed = true;
-    sim_sleep(NOTICED_US);
-    const struct sim_wait wait = sim_wait_for(host);
-    while (!has_appended_since(host, damaged_us) &&
-           (sim_operation_try(&health, host) != 0 || !health.needs_recovery))
-        sim_keep_waiting(&wait, "neither serves, nor reports that data is lost");
-    site->is_probed = false;
-    const uint64_t log_ids[SIM_MANAGED_LOGS_MAX] = {sim_fleet.log_id, sim_fleet.second.log_id};
-    for (unsigned log = 0; log < SIM_MANAGED_LOGS_MAX; log++)
-        if (site->appends[log].begun_us >= damaged_us && site->appends[log].log_id != log_ids[log])
-            SIM_FAIL(ONE_LOG, host, "log %u: is lost, but acknowledges an append", log);
-    return !has_appended_since(host, damaged_us);
+    sim_site_of(host)->is_probed = true;
+    sim_report_note_damage();
+    const bool has_recovered = sim_managed_follow_report(host, &terms);
+    sim_site_of(host)->is_probed = false;
+    return has_recovered;
 }
 
 /* ---- a minority of the voters ---- */
@@ -289,7 +272,6 @@ static void damage_alone(struct sim_host *host)
         sim_nemesis_resume();
     }
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
-    const uint64_t damaged_us = sim_now_us();
     sim_managed_aim_fault(host);
     start_and_repair_disk(host);
     if (sim_one_in(2)) { /* the first start may have hidden the damage from the second */
@@ -297,8 +279,7 @@ static void damage_alone(struct sim_host *host)
         sim_service_kill(host);
         sim_service_start(host);
     }
-    if (needs_recovery(host, damaged_us))
-        sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .backup = &backup});
+    (void)follow_report(host, (struct sim_recovery_terms){.survivor = host, .backup = &backup});
     sim_managed_settle();
     await_own_files(host);
     check_vote(host);
@@ -316,9 +297,8 @@ static void lose_second_log(struct sim_host *host)
     unlink_durably(find(host, path.text)->parent, strrchr(path.text, '/') + 1);
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
-    if (!needs_recovery(host, sim_now_us()))
+    if (!follow_report(host, (struct sim_recovery_terms){.survivor = host, .floor = intact}))
         SIM_FAIL(DURABILITY, host, "serves a log that it has lost");
-    sim_managed_recover_on((struct sim_recovery_terms){.survivor = host, .floor = intact});
     sim_excuse_end(SIM_REASON_LOST_FILES, host);
 }
 
@@ -349,10 +329,10 @@ static void damage_without_backup(struct sim_host *host)
     sim_file_sync(segment, 0, UINT64_MAX);
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     sim_service_start(host);
-    if (!needs_recovery(host, sim_now_us()))
+    const struct sim_recovery_terms terms = {
+        .survivor = host, .floor = intact, .is_certain_loss = true};
+    if (!follow_report(host, terms))
         SIM_FAIL(DURABILITY, host, "serves although its WAL is corrupt");
-    sim_managed_recover_on(
-        (struct sim_recovery_terms){.survivor = host, .floor = intact, .is_certain_loss = true});
     sim_excuse_end(SIM_REASON_LOST_FILES, host);
     sim_nemesis_resume();
 }
@@ -377,8 +357,7 @@ static void damage_majority(struct sim_host *intact)
     }
     sim_sleep(ZN_SECOND); /* until the calls that the lost voters have stored are answered */
     sim_nemesis_resume();
-    if (needs_recovery(intact, sim_now_us()))
-        sim_managed_recover_on(terms);
+    (void)follow_report(intact, terms);
     sim_managed_settle();
     SIM_EACH_REPLICA (host)
         sim_excuse_end(SIM_REASON_LOST_FILES, host);

@@ -11,6 +11,7 @@
  *   clones.c      the recipes that run a copy of a machine
  *   reverts.c     the recipes that put old images of disks back
  *   damage.c      the recipes that corrupt and destroy files
+ *   mishaps.c     the damage that is left to the health report, and the steps of its actions
  *   recoveries.c  the recipes that recover
  *   changes.c     the recipes that remove machines, and that change keys and addresses
  *   joins.c       the recipes that add machines

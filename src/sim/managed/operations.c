@@ -10,7 +10,6 @@
 #include "sim/managed/promises.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
-#include "zmqnet_health.h"
 
 #define TIMEOUT_MS 10000
 
@@ -36,16 +35,21 @@ static int meet(struct zmqnet_diag *diag)
     return zmqnet_cluster_meet(SIM_MACHINE_DIR, addresses, n, TIMEOUT_MS, diag);
 }
 
-static int call(zmqnet_node *client)
+/* Appends to the log. Without a log, it broadcasts to a majority. */
+static int call(zmqnet_node *client, unsigned log, uint32_t timeout_ms)
 {
     struct sim_host *host = sim_this_host();
     struct sim_call *call = sim_ledger_call_new(host, sim_site_of(host)->credential);
+    const struct zmqnet_raft_call append = {.timeout_ms = timeout_ms};
+    const struct zmqnet_call broadcast = {.timeout_ms = timeout_ms,
+                                          .quorum = ZMQNET_QUORUM_MAJORITY};
     zmqnet_receipt *receipt = NULL;
     zmqnet_result *result = NULL;
-    int rc =
-        sim_fleet_has_log()
-            ? zmqnet_raft_submit(client, sim_log_name(0), &call->id, sizeof call->id, NULL, &result)
-            : zmqnet_broadcast(client, &call->id, sizeof call->id, NULL, &receipt);
+    call->log = log;
+    int rc = sim_fleet_has_log()
+                 ? zmqnet_raft_submit(client, sim_log_name(log), &call->id, sizeof call->id,
+                                      &append, &result)
+                 : zmqnet_broadcast(client, &call->id, sizeof call->id, &broadcast, &receipt);
     if (result)
         sim_managed_check_result(result, call);
     zmqnet_result_free(&result);
@@ -53,19 +57,9 @@ static int call(zmqnet_node *client)
     return rc;
 }
 
-static int read_health(zmqnet_node *client, struct sim_operation *op)
+static bool try_write(zmqnet_node *client, unsigned log, uint32_t timeout_ms)
 {
-    zmqnet_health *health = nullptr;
-    int rc = zmqnet_health_get(client, nullptr, 0, &health);
-    for (size_t i = 0; rc == 0 && i < health->problems_n; i++) {
-        const struct zmqnet_problem *problem = zmqnet_health_problem(health, i);
-        bool is_loss = problem->code == ZMQNET_PROBLEM_DATA_LOST ||
-                       problem->code == ZMQNET_PROBLEM_MAJORITY_LOST;
-        op->needs_recovery |= is_loss && problem->needs_person;
-        sim_note(SIM_STORY, sim_this_host()->name, "health: %s", problem->text);
-    }
-    zmqnet_health_free(&health);
-    return rc;
+    return call(client, log, timeout_ms) == 0;
 }
 
 static int run_as_worker(struct sim_operation *op)
@@ -81,9 +75,9 @@ static int run_as_worker(struct sim_operation *op)
         rc = zmqnet_raft_backup(client, sim_log_name(op->log), op->path, TIMEOUT_MS, &index,
                                 &op->diag);
     else if (rc == 0 && op->kind == SIM_OPERATION_HEALTH)
-        rc = read_health(client, op);
+        rc = sim_report_read(client, try_write, op->reading);
     else if (rc == 0)
-        rc = call(client);
+        rc = call(client, 0, 0);
     zmqnet_close(&client);
     return rc;
 }

@@ -7,6 +7,7 @@
 #define ZN_SIM_MANAGED_OPERATIONS_H
 
 #include "sim/managed/fleet.h"
+#include "sim/report.h"
 
 #define SIM_OPERATIONS(X)                                                                          \
     X(CREATE, "create")                                                                            \
@@ -37,7 +38,7 @@ struct sim_operation {
     bool is_stolen, sets_aside;
     char token[ZMQNET_TOKEN_MAX]; /* the result of INVITE, and the input of JOIN */
     struct zmqnet_recovery recovery;
-    bool needs_recovery; /* the result of HEALTH: data_lost or majority_lost needs a person */
+    struct sim_reading *reading; /* receives the result of HEALTH */
 
     int rc; /* ZMQNET_EUNKNOWN if the machine has lost power */
     struct zmqnet_diag diag;

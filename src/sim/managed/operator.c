@@ -204,6 +204,7 @@ void sim_managed_wipe(struct sim_host *host)
     sim_managed_leave_foreign_file(host);
     host->disks_lost++;
     host->omits_log = false;
+    host->is_lost = false;
     *sim_site_of(host) = (struct sim_site){.credential = sim_credential_new(host->name)};
 }
 

@@ -107,6 +107,10 @@ void sim_managed_leave_grant(void);
 void sim_managed_revoke(struct sim_host *client, bool has_absentee);
 void sim_managed_readdress(struct sim_host *host);
 void sim_managed_readdress_all(bool exchanges);
+/* Only changes the addresses of all machines. */
+void sim_managed_move_all(bool exchanges);
+/* Gives each client a new grant. */
+void sim_managed_grant_all(void);
 
 /* ---- recoveries.c ---- */
 
@@ -122,6 +126,11 @@ void sim_managed_damage(struct sim_host *host, enum sim_damage how);
 /* The machine boots with an empty disk, or without both files that have its key. It must serve
  * nothing, and is removed. */
 void sim_managed_lose_disk(struct sim_host *host);
+
+/* ---- mishaps.c ---- */
+
+/* Causes damage, which the actions of the health report must repair. */
+void sim_managed_mishap(struct sim_host *host, enum sim_mishap wanted);
 
 /* ---- reverts.c ---- */
 

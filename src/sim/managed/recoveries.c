@@ -241,7 +241,7 @@ static void bring_back(uint32_t dropped)
     SIM_EACH_REPLICA (host) {
         if (!is_in(dropped, host))
             continue;
-        if (!host->enabled && sim_one_in(3)) {
+        if (host->is_lost || (!host->enabled && sim_one_in(3))) {
             sim_managed_wipe(host);
             continue;
         }
@@ -278,9 +278,7 @@ static uint32_t recover_siblings(struct sim_host *host)
     sim_sleep(SIBLINGS_US);
     sim_managed_await_calls(sibling);
     sim_managed_wipe(sibling);
-    SIM_EACH_HOST (client)
-        if (!client->is_replica && client->listing.listed)
-            sim_managed_grant(client);
+    sim_managed_grant_all();
     return dropped;
 }
 

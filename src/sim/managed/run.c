@@ -3,6 +3,7 @@
 #include "sim/availability.h"
 #include "sim/managed/gate.h"
 #include "sim/managed/managed.h"
+#include "sim/managed/mishaps.h"
 #include "sim/managed/operations.h"
 #include "sim/managed/operator.h"
 #include "sim/managed/process.h"
@@ -72,6 +73,7 @@ static void *recipe_main(void *unused)
     case SIM_DO_STALE_DISK: sim_managed_revert(host, step->amount); break;
     case SIM_DO_REVERT_ALL: sim_managed_revert_all(host); break;
     case SIM_DO_OMIT_LOG: sim_managed_close_log(host, step->amount); break;
+    case SIM_DO_MISHAP: sim_managed_mishap(host, step->amount); break;
     case SIM_DO_CLONE: sim_managed_clone(host, step->amount); break;
     case SIM_DO_RECOVER: sim_managed_recover(host, step->amount); break;
     case SIM_DO_REVOKE:
@@ -101,6 +103,7 @@ static bool has_recipe(const struct sim_step *step)
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE:
     case SIM_DO_LOSE_DISK:
+    case SIM_DO_MISHAP:
     case SIM_DO_REVERT_ALL: return true;
     case SIM_DO_STALE_DISK: return is_variant;
     case SIM_DO_OMIT_LOG: return is_variant && sim_world.plan->logs > 1;
@@ -178,6 +181,7 @@ static void *console_main(void *unused)
     sim_availability_await_calm();
     sim_managed_await_appends(sim_fleet_any(NULL));
     sim_operation_finish(&(struct sim_operation){.kind = SIM_OPERATION_CALL}, sim_fleet_any(NULL));
+    (void)sim_managed_follow_report(sim_fleet_any(nullptr), nullptr);
     SIM_EACH_HOST (host)
         sim_service_stop(host);
     sim_verdict_pass();

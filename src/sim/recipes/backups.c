@@ -89,6 +89,11 @@ static void restore_backups(unsigned first_log, const uint64_t floors[SIM_LOGS_M
     sim_for_each_replica(begin);
 }
 
+void sim_recipe_restore_backups(const uint64_t floors[SIM_LOGS_MAX])
+{
+    restore_backups(0, floors, start_from_backup);
+}
+
 struct survivors {
     struct sim_host *hosts[SIM_REPLICAS_MAX];
     int n;
@@ -122,7 +127,7 @@ static void try_empty_disks(const struct survivors *survivors)
         }
     }
     sim_sleep(SIM_SETTLE_US);
-    sim_command_check_health();
+    sim_watch_health();
     SIM_EACH_REPLICA (host)
         if (!survives(host, survivors))
             sim_service_kill(host);
@@ -137,7 +142,7 @@ static void kill_all_but(struct survivors *survivors)
     SIM_EACH_REPLICA (host)
         if (!survives(host, survivors))
             sim_service_kill(host);
-    sim_command_check_health();
+    sim_watch_health();
     if (sim_world.plan->checks_health && sim_world.recipe.amount == 2)
         try_empty_disks(survivors);
 }
@@ -236,6 +241,28 @@ static uint64_t back_up_best_survivor(unsigned log, const struct survivors *keep
     return is_certain ? sim_max(floor, applied) : floor;
 }
 
+static void restore_best_survivors(const struct survivors *survivors)
+{
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct survivors keepers = find_keepers(log, survivors);
+        if (keepers.n == 0)
+            SIM_FAIL(HEALTH, NULL, "log %u: is to be recovered, but no machine has its data", log);
+        floors[log] = back_up_best_survivor(log, &keepers);
+    }
+    sim_recipe_restore_backups(floors);
+}
+
+/* Continues with the data of the machines that are not lost. */
+void sim_recipe_restore_remaining(void)
+{
+    struct survivors survivors = {0};
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && !host->is_lost)
+            survivors.hosts[survivors.n++] = host;
+    restore_best_survivors(&survivors);
+}
+
 /* The replica with the longest log survives, too: it may be a deposed leader. */
 void sim_recipe_restore_survivors(struct sim_host *first)
 {
@@ -247,13 +274,7 @@ void sim_recipe_restore_survivors(struct sim_host *first)
     }
     struct survivors survivors = {{first, second}, second ? 2 : 1};
     kill_all_but(&survivors);
-
-    uint64_t floors[SIM_LOGS_MAX] = {0};
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        const struct survivors keepers = find_keepers(log, &survivors);
-        floors[log] = back_up_best_survivor(log, &keepers);
-    }
-    restore_backups(0, floors, start_from_backup);
+    restore_best_survivors(&survivors);
 }
 
 /* ---- machines that return after a restore ---- */

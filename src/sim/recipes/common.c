@@ -40,9 +40,15 @@ bool sim_is_one_of_three_members(const struct sim_host *host)
            sim_count_role(ZMQNET_ROLE_WITNESS) == 0;
 }
 
+void sim_watch_health(void)
+{
+    if (sim_world.plan->checks_health && sim_world.load == SIM_LOAD_FULL)
+        sim_report_watch(sim_command_read_health);
+}
+
 void sim_take_break(void)
 {
-    sim_command_check_health();
+    sim_watch_health();
     if (sim_one_in(3))
         sim_sleep(sim_random_below(sim_world.recipe.for_ms + 1) * ZN_MS);
 }

@@ -23,6 +23,8 @@ struct sim_host *sim_other_log_member(const struct sim_host *than);
 /* Returns whether the host is a member, and each log or shard has three members and no witness. */
 bool sim_is_one_of_three_members(const struct sim_host *host);
 
+/* With `checks_health`, calls sim_report_watch(), unless the recipe wants no appends. */
+void sim_watch_health(void);
 /* Sometimes sleeps for a random time between two steps of a recipe, as if the operator were called
  * away. Faults continue meanwhile. */
 void sim_take_break(void);

@@ -390,7 +390,7 @@ void sim_recipe_unmount_all(void)
         sim_service_start(host);
     }
     sim_sleep(2 * SIM_MISTAKE_US);
-    sim_command_check_health();
+    sim_watch_health();
 
     SIM_EACH_REPLICA (host)
         sim_service_kill(host);

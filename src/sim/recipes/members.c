@@ -161,29 +161,18 @@ void sim_recipe_take_back(struct sim_host *host, enum zmqnet_role role)
     sim_recipe_set_role(host, before);
 }
 
-static bool is_only_replica(const struct sim_host *host)
-{
-    SIM_EACH_REPLICA (other)
-        if (other != host && other->listing.listed)
-            return false;
-    return true;
-}
-
 void sim_recipe_move(struct sim_host *host)
 {
     bool by_restart = sim_one_in(2);
     if (by_restart)
         sim_service_stop(host);
     host->listing.port++;
-    if (is_only_replica(host))
-        sim_excuse(SIM_REASON_STRANDED_CLIENTS, nullptr, SIM_UNTIL_ENDED);
     sim_for_each_replica(sim_copy_file);
     if (by_restart)
         sim_service_start(host);
     else
         sim_service_hang_up(host);
     sim_reload_all();
-    sim_excuse_end(SIM_REASON_STRANDED_CLIENTS, nullptr);
 }
 
 /* Its data moves to a machine with another name, address and key, in a file with three members. One

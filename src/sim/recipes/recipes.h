@@ -4,6 +4,7 @@
  * operator.c chooses the recipe for a step of the plan, and runs it in a thread at the console.
  * Each recipe is described where it is defined.
  *
+ *   mishaps.c      damage that is left to the operator of report.h
  *   first_start.c  a cluster starts while two different peers files are in use
  *   disks.c        files are lost, corrupt or stale
  *   divergence.c   one replica applies an entry wrongly
@@ -22,6 +23,11 @@
 #define ZN_SIM_RECIPES_RECIPES_H
 
 #include "sim/world.h"
+
+/* ---- mishaps.c ---- */
+
+void sim_recipe_mishap(struct sim_host *host, enum sim_mishap wanted);
+void sim_recipe_follow_report(void);
 
 /* ---- members.c ---- */
 
@@ -49,6 +55,8 @@ void sim_recipe_start_newcomers_alone(const struct sim_host *stays);
 /* ---- upgrades.c ---- */
 
 void sim_recipe_upgrade(void);
+void sim_recipe_begin_upgrade(struct sim_host *host);
+void sim_recipe_install_newest_version(struct sim_host *host);
 void sim_recipe_roll_back(struct sim_host *host);
 void sim_recipe_roll_back_and_lead(struct sim_host *host);
 void sim_recipe_start_other_program(struct sim_host *host);
@@ -58,6 +66,8 @@ void sim_recipe_start_with_foreign_state(struct sim_host *host);
 
 void sim_recipe_roll_out(struct sim_host *target, const struct sim_step *step);
 void sim_recipe_start_canary(struct sim_host *host);
+void sim_recipe_begin_rollout(struct sim_host *host);
+void sim_recipe_install_newest_release(struct sim_host *host);
 
 /* ---- keys.c ---- */
 
@@ -74,6 +84,8 @@ void sim_recipe_back_up_without(const struct sim_host *absent);
 void sim_recipe_restore_last_log(const struct sim_host *source);
 void sim_recipe_restart_last_shard_empty(void);
 void sim_recipe_restore_survivors(struct sim_host *first);
+void sim_recipe_restore_remaining(void);
+void sim_recipe_restore_backups(const uint64_t floors[SIM_LOGS_MAX]);
 void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t variant);
 
 /* ---- divergence.c ---- */

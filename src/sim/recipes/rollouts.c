@@ -239,3 +239,22 @@ void sim_recipe_start_canary(struct sim_host *host)
     if (sim_releases_count() < SIM_RELEASES_MAX)
         install(host, sim_release_new(sim_release_of(current), SIM_RELEASE_ADDS_INDEX));
 }
+
+/* Only this host gets a release with a migration. */
+void sim_recipe_begin_rollout(struct sim_host *host)
+{
+    if (sim_releases_count() == SIM_RELEASES_MAX)
+        return;
+    struct sim_release *release = sim_release_new(sim_release_of(current), SIM_RELEASE_MIGRATES);
+    release->skips_backup |= sim_world.plan->disk_fills != 0; /* which may not fit */
+    current = release->number;
+    install(host, release);
+}
+
+/* A host that is not listed stays stopped. */
+void sim_recipe_install_newest_release(struct sim_host *host)
+{
+    if (host->enabled && host->release != current)
+        install(host, sim_release_of(current));
+    host->release = current;
+}

@@ -55,6 +55,36 @@ void sim_recipe_upgrade(void)
     }
 }
 
+/* Supports and announces the version in one restart. A host that is not listed stays stopped. */
+static void install_version(struct sim_host *host, uint32_t version)
+{
+    if (host->announced_version == version)
+        return;
+    const bool was_enabled = host->enabled;
+    if (was_enabled)
+        sim_service_stop(host);
+    host->version = version;
+    host->announced_version = version;
+    if (do_all_members_announce(version))
+        sim_world.version_max = version;
+    if (was_enabled)
+        sim_service_start(host);
+}
+
+/* Only this host gets the next version. */
+void sim_recipe_begin_upgrade(struct sim_host *host)
+{
+    install_version(host, sim_world.version_max + 1);
+}
+
+void sim_recipe_install_newest_version(struct sim_host *host)
+{
+    uint64_t newest = 0;
+    SIM_EACH_REPLICA (other)
+        newest = sim_max(newest, other->announced_version);
+    install_version(host, (uint32_t)newest);
+}
+
 /* Too late: the replica has to stop before the entry with the present version. */
 void sim_recipe_roll_back(struct sim_host *host)
 {

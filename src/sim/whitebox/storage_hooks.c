@@ -202,6 +202,8 @@ SIM_WRAP(zn_manifest_write);
 int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
                              const struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
+    if (sim_fs_inode(dir)->is_deleted)
+        return __real_zn_manifest_write(dir, mirror, manifest, entries, fault);
     struct written_wal *wal = wal_in(sim_fs_inode(dir));
     struct place place = {sim_fs_inode(dir), wal->gives_up_file, "the manifest comes to name it"};
     check_segments(place, manifest);
@@ -242,7 +244,7 @@ SIM_WRAP(zn_metadata_write);
 int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                              struct zn_fault *fault)
 {
-    if (dir < 0)
+    if (dir < 0 || sim_fs_inode(dir)->is_deleted)
         return __real_zn_metadata_write(dir, mirror, metadata, fault);
     struct written_log *log = log_named(metadata->log);
     struct place place = {sim_fs_inode(dir), log->gives_up_file, "the metadata comes to name it"};
@@ -305,7 +307,8 @@ int __wrap_zn_quarantine_wal(struct zn_datadir *dir, const struct zn_fault *caus
     const struct sim_inode *file = sim_directory_find(directory, name);
     /* While every open() fails, a segment that was never created looks like an unreadable one. */
     bool was_never_created = !file && dir->manifest.last_segment == 0;
-    if (!was_never_created || directory->hidden_misses_n < ZN_UNREADABLE_TRIES)
+    if (!directory->is_deleted &&
+        (!was_never_created || directory->hidden_misses_n < ZN_UNREADABLE_TRIES))
         check_cause(file, name, &wal_in(directory)->gives_up_file);
     return __real_zn_quarantine_wal(dir, cause, fault);
 }
@@ -377,6 +380,10 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
     const struct zn_datafile file = zn_datafile_segment(segment->number);
     struct sim_inode *directory = sim_fs_inode(wal->current.fd)->parent;
     const struct sim_host *host = sim_this_host();
+    if (directory->is_deleted) { /* the replica has yet to notice that */
+        __real_zn_wal_written(wal, batch, visitor);
+        return;
+    }
     check_file((struct place){directory, false, "a batch counts as written"}, file.name,
                segment->bytes, segment->bytes + batch->bytes.n);
     if (!file_has(sim_fs_inode(wal->current.fd), &batch->bytes, segment->bytes) &&

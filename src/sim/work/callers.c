@@ -224,6 +224,12 @@ static void await_replica(const struct sim_host_log *log)
         await_periodic_run(log);
 }
 
+void sim_work_reset_clocks(void)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        requests[log] = RESET_CLOCK;
+}
+
 void sim_work_await_all(void)
 {
     if (!sim_uses_core())
