@@ -258,7 +258,11 @@ static struct zn_condition classify(const struct zn_group *group, enum zmqnet_ro
         causes |= UINT64_C(1) << zn_condition_of_disk_error((int)status->disk_error);
     facts.causes = causes | group->extension_state.causes;
     facts.is_rejoining = status->recovering;
-    return zn_health_classify(&group->health, &group->roster, &facts);
+    struct zn_condition condition = zn_health_classify(&group->health, &group->roster, &facts);
+    /* The warning about space outlasts a shortage, so it does not say whether entries fit. */
+    if (status->short_of_space && zn_logstore_is_out_of_room(group->store))
+        condition.can &= ~(uint32_t)ZMQNET_CAN_STORE;
+    return condition;
 }
 
 void zn_status_publish(struct zn_group *group)

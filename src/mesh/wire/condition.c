@@ -10,7 +10,6 @@
 #define NOTHING 0
 #define SERVING ZMQNET_CAN_SERVE
 #define EXECUTING ZMQNET_CAN_EXECUTE
-#define STORING ZMQNET_CAN_STORE
 #define FOLLOWING (ZMQNET_CAN_APPLY | ZMQNET_CAN_SERVE)
 #define ITS_STATE (FOLLOWING | ZMQNET_CAN_EXECUTE) /* the replica still votes and stores */
 #define ITS_VOTE (FOLLOWING | ZMQNET_CAN_VOTE)
@@ -104,7 +103,7 @@ static const struct zn_condition_row rows[ZN_CONDITION_NONE] = {
         "%s refuses requests, because an import of data has not finished"),
     ROW(SLOW_TRANSACTION, "slow_transaction", WARNING, NOTHING, STUCK, SOON, WAITS, RESTART,
         "The application at %s is taking long over one request"),
-    ROW(SHORT_OF_SPACE, "short_of_space", WARNING, STORING, DISK_FULL, AT_ONCE, CONTINUES,
+    ROW(SHORT_OF_SPACE, "short_of_space", WARNING, NOTHING, DISK_FULL, AT_ONCE, CONTINUES,
         FREE_SPACE, "The disk of %s is nearly full"),
     ROW(PROGRAM, "program", WARNING, NOTHING, PROGRAM, AT_ONCE, WAITS, INSPECT,
         "The application at %s needs attention"),
@@ -276,6 +275,8 @@ static void derive_for_log(struct zmqnet_raft_status *log)
     struct zn_condition condition = {.can = ZN_CAN_ALL};
     ZN_EACH_CAUSE (cause, derive_causes(log))
         zn_condition_add(&condition, cause);
+    if (log->short_of_space) /* 0.5.0 does not say whether it has room again */
+        condition.can &= ~(uint32_t)ZMQNET_CAN_STORE;
     log->condition = condition.causes;
     log->can = (condition.can & ~(uint32_t)SERVING) | (log->ready ? SERVING : 0);
     log->condition_s = log->stuck_s != 0 ? log->stuck_s : log->executing_s;

@@ -401,11 +401,12 @@ static int disk_error(const struct zn_shards *shards)
 static struct zn_condition classify(const struct zn_shards *shards,
                                     const struct zmqnet_raft_status *status)
 {
-    constexpr uint64_t OF_LOG =
-        ZN_BECAUSE(YIELDED) | ZN_BECAUSE(CONFLICT) | ZN_BECAUSE(SHORT_OF_SPACE);
+    constexpr uint64_t OF_LOG = ZN_BECAUSE(YIELDED) | ZN_BECAUSE(CONFLICT);
     struct zn_condition condition = {zn_condition_causes_in(status), ZN_CAN_ALL};
     ZN_EACH_CAUSE (cause, condition.causes & OF_LOG)
         zn_condition_add(&condition, cause);
+    if (status->short_of_space && zn_logstore_is_out_of_room(shards->store))
+        condition.can &= ~(uint32_t)ZMQNET_CAN_STORE;
     if (shards->map.hindrance != ZN_CONDITION_NONE)
         zn_condition_add(&condition, shards->map.hindrance);
     if (status->disk_error != 0)
