@@ -14,11 +14,12 @@
 #include <time.h>
 
 #include "base/logger.h"
-#include "base/parse.h"
 #include "base/units.h"
 #include "os/clock.h"
 #include "os/thread.h"
 #include "tools/text/json.h"
+
+#define HEADING ": events of this replica\n\n" /* a comment */
 
 void zn_http_events_open(struct zn_http_events *e)
 {
@@ -142,18 +143,25 @@ static void next_event(void *stream, struct zn_text *chunk)
     zn_http_events_next(r->e, &r->cursor, chunk);
 }
 
+void zn_http_events_stored(struct zn_http_events *e, uint64_t last, struct zn_text *out)
+{
+    zn_text_add(out, HEADING);
+    pthread_mutex_lock(&e->lock);
+    for (size_t i = 0; i < e->n; i++)
+        if (e->at[i].id > last)
+            zn_text_bytes(out, e->at[i].text.bytes, e->at[i].text.n);
+    pthread_mutex_unlock(&e->lock);
+}
+
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
-                                    const char *last)
+                                    uint64_t last)
 {
     struct reader *r = calloc(1, sizeof *r);
     if (r == NULL)
         return MHD_NO;
-    uint64_t last_id = 0;
-    if (last != NULL)
-        (void)zn_parse_u64(last, 0, UINT64_MAX, &last_id);
     *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
-    r->cursor = zn_http_events_begin(e, last_id);
-    zn_text_add(&r->stream.chunk, ": events of this replica\n\n"); /* flushes the headers */
+    r->cursor = zn_http_events_begin(e, last);
+    zn_text_add(&r->stream.chunk, HEADING); /* flushes the headers */
     return zn_http_stream_open(&r->stream, connection, "text/event-stream");
 }
 

@@ -46,10 +46,12 @@ struct zn_http_cursor zn_http_events_begin(struct zn_http_events *e, uint64_t la
  * after zn_http_events_end(). */
 void zn_http_events_next(struct zn_http_events *e, struct zn_http_cursor *cursor,
                          struct zn_text *chunk);
-/* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
+/* Appends the buffered events after the id `last` (0: all), and does not wait for more. */
+void zn_http_events_stored(struct zn_http_events *e, uint64_t last, struct zn_text *out);
+/* Stream the buffered events after the id `last` (0: all), then all new ones. A slow client
  * misses the events that are evicted meanwhile, and is told how many. */
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
-                                    const char *last);
+                                    uint64_t last);
 /* End all streams, including any opened later. */
 void zn_http_events_end(struct zn_http_events *e);
 void zn_http_events_close(struct zn_http_events *e);

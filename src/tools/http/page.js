@@ -10,7 +10,7 @@
  * @typedef {{name: string, leader: string, term: number, last_index: number, commit_index: number,
  *     disk_bytes: number, sync_p99_us: number, members: Member[], uses_core: boolean,
  *     shards: number, shards_unavailable: number, shards_held: number, shards_led: number,
- *     shard_map: string, ready: boolean, conflict: boolean}} Log
+ *     shard_map: string, condition: string, condition_s: number, can: number}} Log
  * @typedef {{from: string, source: string, to: Record<string, string>}} MatrixRow
  * @typedef {{from: string, to: string, cause?: string}} Link
  * @typedef {{name: string, incarnation: string, uptime_us: number, peers: Peer[], logs: Log[],
@@ -43,14 +43,24 @@
  */
 
 const POLL_MS = 1000;
+/* Longer than a health report takes, because the reports of other tabs may occupy all of the
+ * browser's connections to the replica meanwhile. */
+const STATUS_TIMEOUT_MS = 5000;
+const REPORT_TIMEOUT_MS = 10_000;
+const SEND_TIMEOUT_MS = 30_000;
 const HISTORY = 90;
 const RECEIPTS = 4;
-const ORDERED = "?ordered=1"; // no replica can have this name
+const ALL = "?"; // no replica can have this name, or the next one
+const ORDERED = "?ordered=1";
 const EVENTS = 100;
 const GRAPH_MAX = 16;
-const WORDS_MAX = 8;
+const LABEL_COLUMNS = 16;
+const WORDS_MAX = 5;
+const MATRIX_HEAD_COLUMNS = 30;
 const MATRIX_MAX = 64;
 const HEADER_LOGS_MAX = 3;
+/* The bits of `can`, from the lowest. */
+const ABILITIES = ["vote", "store", "apply", "execute", "serve"];
 /** @type {Record<string, string>} */
 const MARKS = {
     up: "✓",
@@ -86,7 +96,7 @@ const toField = /** @type {HTMLSelectElement} */ (byId("to"));
  * @param {...(Node | string)} children
  */
 function make(name, attributes = {}, ...children) {
-    const drawn = ["svg", "g", "line", "circle", "text", "path"].includes(name);
+    const drawn = ["svg", "g", "line", "circle", "text", "tspan", "path"].includes(name);
     const element = drawn
         ? document.createElementNS("http://www.w3.org/2000/svg", name)
         : document.createElement(name);
@@ -169,20 +179,27 @@ let history = [];
 function rates(status) {
     const now = performance.now();
     const old = before?.status.incarnation === status.incarnation ? before : undefined;
-    /** @param {(status: Status) => number} read */
-    const rate = (read) =>
-        old ? (Math.max(0, read(status) - read(old.status)) * 1000) / (now - old.at) : 0;
-    /** @param {Peer} peer */
-    const answered = (peer) => peer.acked + peer.refused;
+    /** @param {(status: Status) => number | undefined} read undefined if the counter is missing */
+    const rate = (read) => {
+        const was = old && read(old.status);
+        if (!old || was === undefined) return 0;
+        return (Math.max(0, (read(status) ?? 0) - was) * 1000) / (now - old.at);
+    };
+    /* Peers, logs and numbers come and go between two polls, so they are matched by name. */
+    /** @type {<T extends {name: string}>(list: T[], name: string) => T | undefined} */
+    const named = (list, name) => list.find((each) => each.name === name);
+    /** @param {Peer} [peer] */
+    const answered = (peer) => peer && peer.acked + peer.refused;
     const result = {
         delivered: rate((s) => s.counters.delivered),
         broadcasts: rate((s) => s.counters.broadcasts + s.counters.requests),
-        appends: rate((s) => s.logs.reduce((n, log) => n + log.commit_index, 0)),
-        rtt: Math.max(0, ...status.peers.filter((p) => p.state === "up").map((p) => p.rtt_us)),
-        peers: status.peers.map((_, i) => rate((s) => answered(s.peers[i]))),
-        numbers: status.numbers.map(({ name }) =>
-            rate((s) => s.numbers.find((n) => n.name === name)?.value ?? 0),
+        appends: status.logs.reduce(
+            (n, { name }) => n + rate((s) => named(s.logs, name)?.commit_index),
+            0,
         ),
+        rtt: Math.max(0, ...status.peers.filter((p) => p.state === "up").map((p) => p.rtt_us)),
+        peers: status.peers.map(({ name }) => rate((s) => answered(named(s.peers, name)))),
+        numbers: status.numbers.map(({ name }) => rate((s) => named(s.numbers, name)?.value)),
     };
     if (!old) history = [];
     before = { at: now, status };
@@ -193,60 +210,72 @@ function rates(status) {
 
 /* ---- drawing ---- */
 
-/** @param {Status} status */
-function drawHealth(status) {
-    const reached = status.peers.filter(isReached).length;
-    const all = status.peers.length;
-    let state = "error";
-    if (reached === all) state = "ok";
-    else if (reached * 2 > all) state = "warn";
-    byId("name").textContent = status.name;
-    byId("health").dataset.state = state;
-    byId("health").textContent =
-        `${reached}/${all} replicas reached` + (state === "error" ? ", no majority" : "");
-    byId("uptime").textContent = `up ${duration(status.uptime_us)}`;
-    document.title = `${reached}/${all} ${status.name}`; /* the tab shows the state too */
+/* The page judges no replica. Its verdicts are the health report, and each log's `condition`. */
+
+/** @param {{state: string}} peer */
+const isReached = (peer) => peer.state === "up" || peer.state === "self";
+/** @param {Log} log */
+const abilitiesIn = (log) => ABILITIES.filter((_, bit) => log.can & (1 << bit));
+/** @param {Log} log */
+const isFit = (log) => log.condition === "fit";
+
+/** @param {Log} log */
+function conditionTag(log) {
+    let state = abilitiesIn(log).includes("serve") ? "warn" : "error";
+    if (isFit(log)) state = "ok";
+    return tag(state, log.condition.replaceAll("_", " "));
 }
 
-/** @param {Peer} peer */
-const isReached = (peer) => peer.state === "up" || peer.state === "self";
 /**
- * @param {Log} log
- * @param {string} name
- */
-const isWitness = (log, name) => log.members.some((m) => m.name === name && m.role === "witness");
-/**
- * Then this replica does not hear from the leader, and cannot miss one.
- * @param {Log} log
- * @param {string} name
- */
-const isKeptElsewhere = (log, name) =>
-    isWitness(log, name) || (!log.term && !log.shards && log.ready);
-/** @param {Log} log */
-const hasLeader = (log) => (log.shards ? !log.shards_unavailable : log.leader !== "");
-/**
- * @param {Log} log
+ * Replaces the line about this replica's connections.
  * @param {string} text
+ * @param {string} title of the tab
+ * @param {string} state
  */
-const ofLog = (log, text) => (log.name ? `${log.name}: ${text}` : text);
+function drawHeadline(text, title, state) {
+    byId("health").dataset.state = state;
+    if (byId("health").textContent !== text) byId("health").textContent = text;
+    document.title = title;
+}
+
+/** @param {Status} status */
+function drawHeader(status) {
+    const reached = `${status.peers.filter(isReached).length}/${status.peers.length}`;
+    byId("name").textContent = status.name;
+    byId("uptime").textContent = `up ${duration(status.uptime_us)}`;
+    drawHeadline(`${reached} replicas reached`, `${reached} ${status.name}`, "plain");
+}
 
 /** @param {Log} log */
 function leaderText(log) {
     if (log.shards) return `${log.shards - log.shards_unavailable}/${log.shards} shards available`;
-    return log.leader ? `${log.leader} leads in term ${log.term}` : "no leader";
+    /* A replica that applies nothing, such as a witness, is not told when the leader changes. */
+    if (!log.leader || (isFit(log) && !abilitiesIn(log).includes("apply"))) return "";
+    return `${log.leader} leads in term ${log.term}`;
 }
 
 /** @param {Status} status */
-function drawLeaders(status) {
-    const logs = status.logs.filter((log) => !isKeptElsewhere(log, status.name));
-    const led = logs.filter(hasLeader).length;
-    byId("leader").hidden = logs.length === 0;
-    const doAllServe = led === logs.length && !logs.some((log) => log.conflict);
-    byId("leader").dataset.state = doAllServe ? "ok" : "error";
-    byId("leader").textContent =
-        logs.length > HEADER_LOGS_MAX
-            ? `${led}/${logs.length} logs have a leader`
-            : logs.map((log) => ofLog(log, leaderText(log))).join("; ");
+function drawLeaders({ logs }) {
+    const hindered = logs.filter((log) => !isFit(log));
+    const shown = logs.length > HEADER_LOGS_MAX ? hindered.slice(0, HEADER_LOGS_MAX) : logs;
+    const parts = shown
+        .filter((log) => leaderText(log) || !isFit(log))
+        .map((log) =>
+            make(
+                "span",
+                {},
+                log.name && `${log.name}: `,
+                leaderText(log),
+                " ",
+                isFit(log) ? "" : conditionTag(log),
+            ),
+        );
+    if (logs.length > HEADER_LOGS_MAX)
+        parts.unshift(
+            make("span", {}, `fit in ${logs.length - hindered.length}/${logs.length} logs`),
+        );
+    byId("leader").hidden = parts.length === 0;
+    byId("leader").replaceChildren(...parts);
 }
 
 const VERDICT_STATES = { healthy: "ok", degraded: "warn", unavailable: "error" };
@@ -282,6 +311,17 @@ function drawReport(report) {
     );
 }
 
+/** @param {string} why */
+function drawMissingReport(why) {
+    const place = byId("report");
+    if (place.dataset.drawn === why) return;
+    Object.assign(place.dataset, { drawn: why, state: "unknown" });
+    place.hidden = false;
+    byId("verdict").textContent = "no health report";
+    byId("problem").textContent = why;
+    byId("problems").replaceChildren();
+}
+
 /**
  * A pair is as good as its worse direction.
  * @param {Record<string, Record<string, string>>} to
@@ -289,32 +329,39 @@ function drawReport(report) {
  * @param {string} b
  */
 function pairState(to, a, b) {
-    const states = [to[a][b], to[b][a]];
+    const states = [
+        to[a]?.[b],
+        to[b]?.[a],
+    ]; /* a reload may come between the peers and the matrix */
     for (const bad of ["down", "absent", "suspect", "closing", "connecting"])
         if (states.includes(bad)) return bad === "absent" ? "down" : bad;
     return states.includes("up") ? "up" : "unknown";
 }
 
+/**
+ * Splits a name into the lines of its label, if possible after a separator.
+ * @param {string} name
+ */
+function labelLines(name) {
+    const most = `.{1,${LABEL_COLUMNS}}`;
+    return name.match(new RegExp(`${most}$|.{4,${LABEL_COLUMNS - 1}}[-_.]|${most}`, "g")) ?? [name];
+}
+
 /** @param {Status} status */
 function drawGraph(status) {
     const names = status.peers.map((p) => p.name);
-    const graph = byId("graph");
+    const graph = /** @type {SVGSVGElement} */ (document.querySelector("#graph"));
     byId("mesh").hidden = names.length > GRAPH_MAX;
     byId("connectivity").classList.toggle("wide", names.length > GRAPH_MAX);
     if (names.length > GRAPH_MAX) return;
     const to = Object.fromEntries(status.matrix.map((row) => [row.from, row.to]));
+    const aside = names.length > 4; /* the labels are beside the circles */
+    const linesMax = Math.max(...names.map((name) => labelLines(name).length));
+    const height = Math.max(88, aside ? 4 * names.length * (linesMax + 1) : 0);
     const place = names.map((_, i) => {
         const angle = (i / names.length - 0.25) * 2 * Math.PI;
-        return [118 * Math.cos(angle), 88 * Math.sin(angle)];
+        return [118 * Math.cos(angle), height * Math.sin(angle)];
     });
-    const heights = place.map(([, y]) => y);
-    const top = Math.min(...heights) - 40;
-    const aside = names.length > 4;
-    const width = aside ? 490 : 340;
-    graph.setAttribute(
-        "viewBox",
-        `${-width / 2} ${top} ${width} ${Math.max(...heights) + 50 - top}`,
-    );
     /** @type {Element[]} */
     const parts = [];
     names.forEach((a, i) =>
@@ -326,11 +373,14 @@ function drawGraph(status) {
     );
     status.peers.forEach((peer, i) => {
         const [x, y] = place[i];
-        const side = aside && Math.abs(x) > 50 ? Math.sign(x) : 0;
-        let line = y - 17;
-        if (side) line = y + 4;
-        else if (y > -40) line = y + 27;
+        const side = aside && Math.abs(x) > 1 ? Math.sign(x) : 0;
+        const rows = labelLines(peer.name);
+        const isAbove = !side && y < -height / 2;
+        let line = y + 27; /* the first line of the name */
+        if (side) line = y + 4 - 7 * (rows.length - 1);
+        else if (isAbove) line = y - 17 - 14 * (rows.length - 1);
         const label = { x: x + side * 15, "text-anchor": ["end", "middle", "start"][side + 1] };
+        const spans = rows.map((row, k) => make("tspan", { x: label.x, y: line + 14 * k }, row));
         const node = make(
             "g",
             {
@@ -339,19 +389,26 @@ function drawGraph(status) {
                 class: peer.state === "self" ? "here" : undefined,
             },
             make("circle", { cx: x, cy: y, r: names.length > 8 ? 7 : 10 }),
-            make("text", { ...label, y: line }, peer.name),
+            make("text", label, ...spans),
         );
         if (peer.cause && peer.state !== "up")
             node.append(
                 make(
                     "text",
-                    { ...label, y: line + (line < y ? -14 : 13), class: "why" },
+                    { ...label, y: line + 14 * (isAbove ? -1 : rows.length), class: "why" },
                     peer.cause,
                 ),
             );
         parts.push(node);
     });
     graph.replaceChildren(...parts);
+    /* The view contains all labels. It has room to spare, so that it rarely changes with them. */
+    const box = graph.getBBox();
+    const heights = place.map(([, y]) => y);
+    const half = Math.max(aside ? 245 : 170, 4 - box.x, box.x + box.width + 4);
+    const top = Math.min(Math.min(...heights) - 44, box.y - 4);
+    const bottom = Math.max(Math.max(...heights) + 50, box.y + box.height + 4);
+    graph.setAttribute("viewBox", `${-half} ${top} ${2 * half} ${bottom - top}`);
 }
 
 /**
@@ -375,10 +432,20 @@ function drawMatrix(status) {
         if (state === "self") return "–";
         return tag(state, few ? state : (MARKS[state] ?? "?"), title);
     };
+    /* Long names would push the last columns out of sight, so numbers stand for them. */
+    const isNumbered = names.join("").length > MATRIX_HEAD_COLUMNS;
     table(
         "matrix",
-        [["from"], ...names.map((name) => [few ? name : name.slice(0, 2)])],
-        status.matrix.map((row) => [row.from, ...names.map((name) => cell(row, name))]),
+        [["from"], ...names.map((name, i) => [isNumbered ? `${i + 1}` : name])],
+        status.matrix.map((row, i) => [
+            make(
+                "span",
+                {},
+                isNumbered ? make("span", { class: "soft" }, `${i + 1}\u00a0`) : "",
+                row.from,
+            ),
+            ...names.map((name) => cell(row, name)),
+        ]),
     );
     const link = status.fix_first;
     const silent = status.matrix.some((row) => row.from === link?.to && row.source === "none");
@@ -474,29 +541,35 @@ function drawPeers(status, rate) {
     );
 }
 
-/**
- * @param {Log} log
- * @param {string} name
- */
-function logState(log, name) {
+/** @param {Log} log */
+function logFacts(log) {
     const disk = `${count(log.disk_bytes)}B on disk, sync p99 ${duration(log.sync_p99_us)}`;
     if (log.shards) return `${log.shards} shards, ${disk}`;
-    if (isKeptElsewhere(log, name)) return "kept by other replicas";
-    if (!log.term) return "not bootstrapped yet, or its members do not answer";
-    if (!log.leader) return `no leader in term ${log.term}`;
-    return `entry ${log.commit_index}, term ${log.term}, ${disk}`;
+    return log.term ? `entry ${log.commit_index}, term ${log.term}, ${disk}` : "";
+}
+
+/** @param {Log} log */
+function logCondition(log) {
+    const lasting = isFit(log) || !log.condition_s ? "" : ` for ${duration(log.condition_s * 1e6)}`;
+    const can = abilitiesIn(log).join(", ") || "do nothing";
+    return make(
+        "small",
+        { class: "condition" },
+        "this replica: ",
+        conditionTag(log),
+        `${lasting}, can ${can}`,
+    );
 }
 
 /**
  * @param {Log} log
- * @param {Partial<Member> & {state: string}} peer
+ * @param {Member} member
+ * @param {Peer} [peer]
  */
-function logRole(log, peer) {
-    if (peer.name === log.leader) return tag("up", "leader");
-    if (!["up", "self"].includes(peer.state)) return tag(peer.state, peer.state);
-    if (peer.role === "learner") return `learner, ${peer.catch_up_percent} %`;
-    if (peer.role === "observer" || peer.role === "witness") return peer.role;
-    return log.leader ? "follower" : "member";
+function logRole(log, member, peer) {
+    if (peer && !isReached(peer)) return tag(peer.state, peer.state);
+    if (member.name === log.leader) return tag("up", "leader");
+    return member.role === "learner" ? `learner, ${member.catch_up_percent} %` : member.role;
 }
 
 /**
@@ -506,20 +579,20 @@ function logRole(log, peer) {
  */
 function drawMembers(id, log, peers) {
     const last = Math.max(log.last_index, ...log.members.map((member) => member.match_index));
-    /** @param {Peer} peer */
-    const memberOf = (peer) => log.members.find((member) => member.name === peer.name);
+    byId(id).hidden = log.members.length === 0;
     table(
         id,
         [["replica"], ["role"], ["last entry on disk", "number"], ["entries behind", "number"]],
-        peers
-            .filter((peer) => !log.term || memberOf(peer))
-            .map((peer) => ({ name: peer.name, state: peer.state, ...memberOf(peer) }))
-            .map((peer) => [
-                peer.name,
-                logRole(log, peer),
-                `${peer.match_index || "–"}`,
-                peer.match_index ? `${last - peer.match_index}` : "–",
-            ]),
+        log.members.map((member) => [
+            member.name,
+            logRole(
+                log,
+                member,
+                peers.find((peer) => peer.name === member.name),
+            ),
+            `${member.match_index || "–"}`,
+            member.match_index ? `${last - member.match_index}` : "–",
+        ]),
     );
 }
 
@@ -575,7 +648,8 @@ function drawLogs(status) {
         const title = log.name ? `Replicated log ${log.name} ` : "Replicated log ";
         byId(`log-title-${i}`).replaceChildren(
             title,
-            make("small", {}, logState(log, status.name)),
+            make("small", {}, logFacts(log)),
+            logCondition(log),
         );
         if (log.shards) drawShards(`log-shards-${i}`, log);
         else drawMembers(`log-members-${i}`, log, status.peers);
@@ -774,9 +848,21 @@ function drawNumbers(status, rate) {
 }
 
 /** @param {Status} status */
+function drawRecipients(status) {
+    const choices = [[ALL, "to all"], ...status.peers.map(({ name }) => [name, `to ${name}`])];
+    if (status.logs.some((log) => !log.shards)) choices.push([ORDERED, "to the log (ordered)"]);
+    if (toField.dataset.drawn === choices.join()) return; /* or an open list would close */
+    toField.dataset.drawn = choices.join();
+    const chosen = toField.value;
+    toField.replaceChildren(...choices.map(([value, text]) => make("option", { value }, text)));
+    /* If the chosen replica is gone, this selects nothing, and the form asks for a recipient. */
+    toField.value = chosen;
+}
+
+/** @param {Status} status */
 function draw(status) {
     const rate = rates(status);
-    drawHealth(status);
+    drawHeader(status);
     drawLeaders(status);
     drawGraph(status);
     drawMatrix(status);
@@ -784,67 +870,16 @@ function draw(status) {
     drawPeers(status, rate);
     drawLogs(status);
     drawNumbers(status, rate);
-    if (toField.options.length === 1) {
-        toField.append(
-            ...status.peers.map((p) => make("option", { value: p.name }, `to ${p.name}`)),
-        );
-        if (status.logs.some((log) => !log.shards))
-            toField.append(make("option", { value: ORDERED }, "to the log (ordered)"));
-    }
+    drawRecipients(status);
 }
 
-/* ---- polling ---- */
-
-let timer = 0;
-/** @type {Date | undefined} */
-let lostSince;
-
-async function poll() {
-    clearTimeout(timer);
-    try {
-        const response = await fetch("status", { signal: AbortSignal.timeout(3 * POLL_MS) });
-        if (!response.ok) throw new Error(await response.text());
-        draw(await response.json());
-        lostSince = undefined;
-    } catch {
-        lostSince ??= new Date();
-        byId("health").dataset.state = "error";
-        byId("health").textContent = `no answer since ${clock(lostSince)}, trying again`;
-        document.title = "no answer";
-    }
-    document.body.classList.toggle("lost", lostSince !== undefined);
-    clearTimeout(timer);
-    /* A large status is fetched less often: events tell what changes meanwhile. */
-    const slowdown = Math.max(document.hidden ? 5 : 1, (before?.status.peers.length ?? 0) / 32);
-    timer = setTimeout(poll, POLL_MS * slowdown);
-}
-
-/* Apart from the status, because the report may wait for a replica that does not answer. */
-async function pollReport() {
-    try {
-        const response = await fetch("health", { signal: AbortSignal.timeout(10 * POLL_MS) });
-        drawReport(await response.json());
-        if (before?.status.logs.some((log) => log.uses_core)) {
-            const answer = await fetch("services", { signal: AbortSignal.timeout(10 * POLL_MS) });
-            drawServices(await answer.json());
-        }
-    } catch {
-        byId("services").hidden = true;
-        byId("report").hidden = true;
-        delete byId("report").dataset.drawn;
-    }
-    setTimeout(pollReport, POLL_MS * (document.hidden ? 5 : 1));
-}
-
-document.addEventListener("visibilitychange", () => {
-    if (!document.hidden) poll();
-});
+/* ---- events ---- */
 
 /**
  * Repeated events about one peer are coalesced, so that they cannot push out their cause.
  * @param {LogLine} event
  */
-function drawEvent(event) {
+export function drawEvent(event) {
     const list = byId("events");
     const key = event.id + (event.text.match(/peer=\S+/) ?? "");
     const last = [...list.querySelectorAll("li")].find(
@@ -885,17 +920,151 @@ function drawElection(event) {
     byId("leaders").textContent = `recent leaders: ${leaders.join("; ")}`;
 }
 
-export const events = new EventSource("events");
-events.onmessage = (message) => {
-    const event = JSON.parse(message.data);
-    if (event.event === "state") {
-        clearTimeout(timer);
-        timer = setTimeout(poll, 50);
+/* ---- requests ---- */
+
+/** A request has failed. Every other exception is a bug of this script. */
+class RequestError extends Error {
+    /**
+     * @param {string} message
+     * @param {number} [status] of the response, if there was one
+     */
+    constructor(message, status) {
+        super(message);
+        this.status = status;
+    }
+
+    get summary() {
+        return this.status ? `error ${this.status}` : "no answer";
+    }
+}
+
+/**
+ * Awaits a step of the network.
+ * @template T
+ * @param {Promise<T>} step
+ */
+const received = (step) =>
+    step.catch((error) => {
+        const isLate = error.name === "TimeoutError" || error.name === "AbortError";
+        throw new RequestError(isLate ? "the request has timed out" : "the connection has failed");
+    });
+
+/**
+ * @param {string} path
+ * @param {number} timeoutMs includes reading the body
+ * @param {RequestInit} options
+ */
+function request(path, timeoutMs, options) {
+    /* fetch() refuses a relative URL if the address of the page contains the password. */
+    const url = new URL(path, location.origin + location.pathname);
+    const signal = AbortSignal.timeout(timeoutMs);
+    /* The cache would make the tabs wait for each other's requests. */
+    return received(fetch(url, { ...options, signal, cache: "no-store" }));
+}
+
+/** @param {Response} response */
+async function errorOf(response) {
+    const isOurs = response.headers.get("Content-Type")?.startsWith("text/plain");
+    const text = isOurs ? (await received(response.text())).trim() : response.statusText;
+    return new RequestError(text, response.status);
+}
+
+/**
+ * Returns the body of the response, or the failure.
+ * @param {string} path
+ * @param {number} timeoutMs
+ * @param {HeadersInit} [headers]
+ */
+async function get(path, timeoutMs, headers) {
+    try {
+        const response = await request(path, timeoutMs, { headers });
+        return response.ok ? await received(response.text()) : await errorOf(response);
+    } catch (error) {
+        if (error instanceof RequestError) return error;
+        throw error;
+    }
+}
+
+/** @param {unknown} error */
+function drawFault(error) {
+    byId("fault").hidden = false;
+    const text = `The script of this page has failed. Reload the page. ${error}`;
+    if (byId("fault").textContent !== text) byId("fault").textContent = text;
+    document.title = "error in the page";
+}
+addEventListener("error", (event) => drawFault(event.error ?? event.message));
+addEventListener("unhandledrejection", (event) => drawFault(event.reason));
+
+/* ---- polling ---- */
+
+/**
+ * Runs `poll` for ever, also after it has thrown. Returns a function that ends the current pause.
+ * @param {() => Promise<void>} poll
+ * @param {() => number} slowdown
+ */
+function repeat(poll, slowdown = () => 1) {
+    let wake = () => {};
+    (async () => {
+        for (;;) {
+            await poll().catch(reportError);
+            await new Promise((resolve) => {
+                wake = () => resolve(undefined);
+                setTimeout(resolve, POLL_MS * Math.max(document.hidden ? 5 : 1, slowdown()));
+            });
+        }
+    })();
+    document.addEventListener("visibilitychange", () => document.hidden || wake());
+    return () => wake();
+}
+
+/** @type {Date | undefined} */
+let lostSince;
+
+async function pollStatus() {
+    const answer = await get("status", STATUS_TIMEOUT_MS);
+    document.body.classList.toggle("lost", answer instanceof RequestError);
+    if (answer instanceof RequestError) {
+        lostSince ??= new Date();
+        const text = `${answer.summary} since ${clock(lostSince)}, trying again`;
+        drawHeadline(answer.status ? `${text}: ${answer.message}` : text, answer.summary, "error");
         return;
     }
-    if (event.id === "log.leader") drawElection(event);
-    drawEvent(event);
-};
+    if (lostSince) drawHeadline("", "zmqnet", "plain"); /* even if drawing fails */
+    lostSince = undefined;
+    draw(JSON.parse(answer));
+}
+
+/* Apart from the status, because the report may wait for a replica that does not answer. */
+async function pollReport() {
+    const report = await get("health", REPORT_TIMEOUT_MS);
+    if (report instanceof RequestError) drawMissingReport(`${report.summary}: ${report.message}`);
+    else drawReport(JSON.parse(report));
+
+    const hasServices = before?.status.logs.some((log) => log.uses_core);
+    const services = hasServices && (await get("services", REPORT_TIMEOUT_MS));
+    drawServices(typeof services === "string" ? JSON.parse(services) : { replicas: [] });
+}
+
+let lastEventId = "0";
+
+/* A browser makes only six connections to a host, so six tabs with an open stream of events would
+ * block every other request. */
+async function pollEvents() {
+    const text = await get("events?follow=0", REPORT_TIMEOUT_MS, { "Last-Event-ID": lastEventId });
+    if (text instanceof RequestError) return; /* pollStatus() tells the user */
+    for (const line of text.split("\n").filter((line) => line.startsWith("data: "))) {
+        const event = JSON.parse(line.slice("data: ".length));
+        lastEventId = `${event.at_us}`;
+        if (event.event === "state") wakeStatus();
+        else drawEvent(event);
+        if (event.id === "log.leader") drawElection(event);
+    }
+}
+
+/* A large status is fetched less often: events tell what changes meanwhile. */
+const wakeStatus = repeat(pollStatus, () => (before?.status.peers.length ?? 0) / 32);
+repeat(pollReport);
+repeat(pollEvents);
 
 /* ---- sending ---- */
 
@@ -905,7 +1074,7 @@ async function* lines(response) {
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let text = "";
     for (;;) {
-        const chunk = await reader.read();
+        const chunk = await received(reader.read());
         if (chunk.done) return;
         const complete = (text + chunk.value).split("\n");
         text = complete.pop() ?? "";
@@ -933,13 +1102,37 @@ function showDelivery(chips, delivery) {
 
 /** @param {Receipt} answer */
 function outcomeOf(answer) {
-    if (answer.quorum)
-        return `${answer.quorum.have}/${answer.quorum.of} in ${duration(answer.elapsed_us)}`;
-    if (answer.error) return answer.error.message;
+    const { quorum, error } = answer;
+    /* The chips of the deliveries explain a failure. */
+    if (quorum && answer.peers?.length)
+        return `${quorum.have}/${quorum.of} in ${duration(answer.elapsed_us)}`;
+    if (error) return error.hint ? `${error.message}; ${error.hint}` : error.message;
     const entry = `entry ${answer.index} in ${duration(answer.elapsed_us)}`;
     if (answer.reply_lost) return `${entry}, but its reply was lost`;
     if (answer.reply_base64) return `${entry}, in base64: ${answer.reply_base64}`;
     return answer.reply ? `${entry}: ${answer.reply}` : entry;
+}
+
+/**
+ * Shows each delivery as it arrives, and returns the receipt.
+ * @param {string} message
+ * @param {string} to
+ * @param {Element} chips
+ * @returns {Promise<Receipt>}
+ */
+async function post(message, to, chips) {
+    const query = to === ALL || to === ORDERED ? to : `?to=${encodeURIComponent(to)}`;
+    const response = await request("send" + query, SEND_TIMEOUT_MS, {
+        method: "POST",
+        body: message,
+        headers: { Accept: "application/x-ndjson" },
+    });
+    if (!response.headers.get("Content-Type")?.includes("json")) throw await errorOf(response);
+    for await (const line of lines(response)) {
+        if (!line.name) return line;
+        showDelivery(chips, line);
+    }
+    throw new RequestError("the response has ended before the receipt");
 }
 
 /**
@@ -948,48 +1141,40 @@ function outcomeOf(answer) {
  */
 async function send(message, to) {
     const result = make("span", { class: "soft" }, "sending…");
-    const title = make("p", {}, make("b", {}, message), " ", result);
     const chips = make("ul");
-    const all = before?.status.peers.map((p) => p.name) ?? [];
-    const asked = all.filter((name) => !to || name === to);
-    const query = to && to !== ORDERED ? `?to=${encodeURIComponent(to)}` : to;
-    asked.forEach((name) =>
-        chips.append(make("li", { "data-name": name }, tag("pending", `${name} …`))),
-    );
+    for (const { name } of before?.status.peers ?? [])
+        if (to === ALL || to === name)
+            chips.append(make("li", { "data-name": name }, tag("pending", `${name} …`)));
+    const title = make("p", {}, make("b", {}, message), " ", result);
     byId("receipts").prepend(make("div", { class: "receipt" }, title, chips));
     while (byId("receipts").children.length > RECEIPTS) byId("receipts").lastChild?.remove();
+
+    let isKnown = false;
     try {
-        const response = await fetch("send" + query, {
-            method: "POST",
-            body: message,
-            headers: { Accept: "application/x-ndjson" },
-        });
-        if (response.status === 401 || response.status === 403) {
-            chips.replaceChildren();
-            result.textContent = `not sent: ${await response.text()}`;
-            return;
-        }
-        if (!response.headers.get("Content-Type")?.includes("json"))
-            throw new Error(await response.text());
-        for await (const line of lines(response)) {
-            if (line.name) {
-                showDelivery(chips, line);
-                continue;
-            }
-            for (const delivery of line.peers ?? []) showDelivery(chips, delivery);
-            result.textContent = outcomeOf(line);
-            result.dataset.state = line.ok ? "ok" : "error";
-            result.style.color = "var(--tone)";
-        }
+        const receipt = await post(message, to, chips);
+        for (const delivery of receipt.peers ?? []) showDelivery(chips, delivery);
+        result.textContent = outcomeOf(receipt);
+        result.dataset.state = receipt.ok ? "ok" : "error";
+        isKnown = true;
     } catch (error) {
-        const why = /** @type {Error} */ (error).message;
-        result.textContent = `no answer, so the outcome is unknown: ${why}`;
+        result.dataset.state = "error";
+        result.textContent = "the outcome is unknown";
+        if (!(error instanceof RequestError)) throw error;
+        /* A proxy may answer with 5xx after it has forwarded the message. */
+        isKnown = Math.floor((error.status ?? 0) / 100) === 4;
+        const outcome = isKnown ? "not sent" : `${error.summary}, so the outcome is unknown`;
+        result.textContent = `${outcome}: ${error.message}`;
+    } finally {
+        for (const chip of chips.querySelectorAll("li")) {
+            if (!chip.querySelector("[data-state=pending]")) continue;
+            if (isKnown) chip.remove();
+            else showDelivery(chips, { name: chip.dataset.name ?? "", outcome: "unknown" });
+        }
     }
 }
+
 byId("send").addEventListener("submit", (event) => {
     event.preventDefault();
     send(messageField.value, toField.value);
     messageField.select();
 });
-poll();
-pollReport();

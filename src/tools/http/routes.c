@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/parse.h"
 #include "mesh/wire/status_fields.h"
 #include "os/clock.h"
 #include "tools/http/exchange.h"
@@ -151,7 +152,17 @@ static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
 
 static enum MHD_Result handle_events(struct zn_http_exchange *x)
 {
-    const char *last = zn_http_header(x, "Last-Event-ID");
+    const char *id = zn_http_header(x, "Last-Event-ID");
+    const char *follow =
+        MHD_lookup_connection_value(x->connection, MHD_GET_ARGUMENT_KIND, "follow");
+    uint64_t last = 0;
+    if (id != nullptr)
+        (void)zn_parse_u64(id, 0, UINT64_MAX, &last);
+    if (follow != nullptr && strcmp(follow, "0") == 0) {
+        struct zn_text text = {0};
+        zn_http_events_stored(&x->http->events, last, &text);
+        return zn_http_respond(x, MHD_HTTP_OK, "text/event-stream", &text);
+    }
     x->slot->deadline_us = UINT64_MAX;
     return zn_http_events_read(&x->http->events, x->connection, last);
 }

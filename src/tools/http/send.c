@@ -5,10 +5,12 @@
  * The response is the receipt. A client that accepts application/x-ndjson also gets each delivery
  * as soon as it has an outcome.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/limits.h"
 #include "base/parse.h"
 #include "mesh/wire/limits.h"
 #include "os/clock.h"
@@ -49,9 +51,10 @@ struct pending_call {
     struct zn_http_stream stream;
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    struct zn_text lines; /* not read yet */
-    bool ended;           /* with the receipt */
-    int status;           /* of the receipt */
+    struct zn_text lines;     /* not read yet */
+    bool ended;               /* with the receipt */
+    int status;               /* of the receipt */
+    char to[ZN_NAME_MAX + 1]; /* "" for a broadcast */
 };
 
 static void add_delivery(zmqnet_node *node, struct zmqnet_id id,
@@ -74,6 +77,9 @@ static void add_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *
     zmqnet_peers *peers = zmqnet_node_peers(node);
     zn_receipt_problem(receipt, zmqnet_node_name(node), peers, &problem);
     zmqnet_peers_free(&peers);
+    if (receipt->status == ZMQNET_ENOPEER && s->to[0] != '\0') /* the receipt lacks the name */
+        zn_problem_set(&problem, problem.kind, "nothing was delivered. Choose another replica",
+                       "%s is not in the peers file of %s", s->to, zmqnet_node_name(node));
     pthread_mutex_lock(&s->lock);
     zn_receipt_json(receipt, zmqnet_node_name(node), &problem, &s->lines);
     s->status = receipt->status;
@@ -119,6 +125,7 @@ static enum MHD_Result send_message(struct zn_http_exchange *x, struct query *q,
     *s = (struct pending_call){.stream = {.next = next_lines, .close = close_call},
                                .lock = PTHREAD_MUTEX_INITIALIZER,
                                .changed = PTHREAD_COND_INITIALIZER};
+    snprintf(s->to, sizeof s->to, "%s", q->to != nullptr ? q->to : "");
     q->call.progress = streaming ? add_delivery : NULL;
     q->call.progress_arg = s;
     /* A peer that trickles its answer could extend the default, and hold this connection. */

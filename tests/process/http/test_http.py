@@ -273,6 +273,9 @@ def test_a_reader_of_events_misses_nothing():
         response = web.open("alpha", "GET", "/events", headers={"Last-Event-ID": seen[0][0]})
         assert next_event() == seen[1]
 
+        stored = web.get("alpha", "/events?follow=0", Last_Event_ID=seen[0][0]).text
+        assert re.findall("^id: (.*)", stored, re.M)[: len(seen) - 1] == [i for i, _ in seen[1:]]
+
 
 def test_quiet_replica_has_events():
     with mesh_with_web("alpha", args=("--quiet",)) as (mesh, web):
