@@ -258,9 +258,12 @@ struct zmqnet_recovery {
     /* The number of machines that were dropped. Each is fenced when it reaches this machine. It is
      * 0 if this machine was alone, and so knows no machine of the cluster that wrote the backup. */
     uint32_t dropped_n;
-    /* Sentences for the operator: the source of each log, what may have been lost, which machines
-     * were dropped, and where the previous data is kept. */
+    /* Sentences for the users of a product: where the data comes from, what may have been lost, and
+     * which machines were dropped. They name no option, entry, file or directory. */
     char text[2048];
+    /* The same report for the operator. It adds the last entry of each log, the backups that were
+     * used or skipped, the further steps, and where the previous data is kept. */
+    char details[2048];
 };
 
 /* Continue with this machine alone, after a majority was lost, or from a backup. The function takes

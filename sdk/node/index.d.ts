@@ -154,9 +154,11 @@ export interface Recovery {
     mayHaveLostWrites: boolean;
     /** The number of machines that were dropped. Each is fenced when it reaches this machine. */
     dropped: number;
-    /** For the operator: the source of each log, what may have been lost, which machines were
-     * dropped, and where the previous data is kept. */
+    /** For the users of a product: where the data comes from, what may have been lost, and which
+     * machines were dropped. */
     text: string;
+    /** The same report for the operator, with entries, files and further steps. */
+    details: string;
 }
 
 /**

@@ -379,7 +379,11 @@ int zmqnet_cluster_recover_with(const char *dir, const char *backup, bool set_as
             .may_have_lost_writes = zn_json_is_set(call.answer, "may_have_lost_writes"),
             .dropped_n = (uint32_t)json_integer_value(json_object_get(call.answer, "dropped_n")),
         };
-        (void)zn_json_get_text(call.answer, "report", recovery->text, sizeof recovery->text);
+        (void)zn_json_get_text(call.answer, "report", recovery->details, sizeof recovery->details);
+        /* A machine of 0.5.0 sends no summary. */
+        (void)zn_json_get_text(call.answer,
+                               json_object_get(call.answer, "summary") ? "summary" : "report",
+                               recovery->text, sizeof recovery->text);
     }
     return call_end(&call);
 }

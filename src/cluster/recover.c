@@ -97,19 +97,22 @@ static void drop_other_machines(struct zn_recovery *r)
         zn_machine_is_leaving(self) ||
         zn_is_majority(others, zn_document_with_role(document, ZMQNET_ROLE_MEMBER) |
                                    zn_document_with_role(document, ZMQNET_ROLE_WITNESS));
-    if (r->report.dropped_n == 0)
-        zn_recovery_say(
-            r, "This machine was alone, so the recovery fences nobody. If other machines still "
-               "serve this data, stop them yourself.");
-    else
-        zn_recovery_say(
-            r,
-            "These machines were dropped: %s. Each stops serving when it reaches this machine, and "
-            "then needs a new token.%s If machines were reverted to snapshots, repeat your latest "
-            "revocations.",
-            names,
-            are_majority ? " Until then, they may keep serving the old data among themselves."
-                         : "");
+    if (r->report.dropped_n == 0) {
+        zn_recovery_say(r, ZN_TO_OPERATOR,
+                        "This machine was alone, so the recovery fences nobody.");
+        zn_recovery_say(r, ZN_TO_ALL,
+                        "If other machines still serve this data, stop them yourself.");
+        return;
+    }
+    zn_recovery_say(
+        r, ZN_TO_ALL,
+        "These machines were dropped: %s. Each stops serving when it reaches this "
+        "machine, and must then join again.%s",
+        names,
+        are_majority ? " Until then, they may keep serving the old data among themselves." : "");
+    zn_recovery_say(r, ZN_TO_OPERATOR,
+                    "Each join needs a new token. If machines were reverted to snapshots, repeat "
+                    "your latest revocations.");
 }
 
 /* The open logs start again. Any other log that has existed keeps waiting for its data. */
@@ -126,7 +129,7 @@ static void restart_logs(struct zn_recovery *r)
     }
     for (struct zn_listed_log *log = listed->at; log < listed->at + listed->n; log++) {
         if (!log->is_orphan)
-            zn_recovery_say(r,
+            zn_recovery_say(r, ZN_TO_ALL,
                             "No running machine has the data of %s, so all of its writes are lost.",
                             zn_name_phrase("log", log->name).text);
         r->report.may_have_lost_writes |= !log->is_orphan;
@@ -148,7 +151,9 @@ static int begin_epoch(struct zn_recovery *r)
     state->awaits_set_up = false;
     state->restores = true;
     state->restores_as_copy = r->makes_copy;
-    zn_recovery_say(r, "The previous data is kept as the old copy %s, until you delete it.",
+    zn_recovery_say(r, ZN_TO_USERS, "The previous data is kept until you delete it.");
+    zn_recovery_say(r, ZN_TO_OPERATOR,
+                    "The previous data is kept as the old copy %s, until you delete it.",
                     zn_aside_name(state->aside_id).text);
     zn_cluster_log(cluster, ZMQNET_LEVEL_WARN, "cluster.recovered",
                    "dropped=%" PRIu32 " may_have_lost_writes=%s directory=%s", r->report.dropped_n,
@@ -180,7 +185,8 @@ void zn_recover(struct zn_cluster *cluster, const char *backup, bool sets_aside,
     answer->verdict = rc == 0 ? ZN_VERDICT_DONE : ZN_VERDICT_REFUSED;
     zn_json_put(&answer->json, "may_have_lost_writes", json_boolean(r.report.may_have_lost_writes));
     zn_json_put(&answer->json, "dropped_n", json_integer(r.report.dropped_n));
-    zn_json_put(&answer->json, "report", json_string(r.report.text));
+    zn_json_put(&answer->json, "report", json_string(r.report.details));
+    zn_json_put(&answer->json, "summary", json_string(r.report.text));
 }
 
 /* ---- afterwards ---- */

@@ -16,8 +16,15 @@ struct zn_recovery {
     bool makes_copy;
 };
 
+enum zn_readers : uint8_t {
+    ZN_TO_USERS = 1,    /* `text` of the report */
+    ZN_TO_OPERATOR = 2, /* `details` */
+    ZN_TO_ALL = ZN_TO_USERS | ZN_TO_OPERATOR,
+};
+
 /* Adds sentences to the report. */
-[[gnu::format(printf, 2, 3)]] void zn_recovery_say(struct zn_recovery *r, const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void zn_recovery_say(struct zn_recovery *r, enum zn_readers readers,
+                                                   const char *format, ...);
 [[nodiscard]] bool zn_recovery_is_cancelled(void *recovery);
 /* Returns whether the log has existed, but runs at no machine that has answered. */
 [[nodiscard]] bool zn_recovery_misses_log(const struct zn_recovery *r,

@@ -17,18 +17,25 @@
 
 constexpr size_t CHUNK_BYTES = 1U << 20;
 
-void zn_recovery_say(struct zn_recovery *r, const char *format, ...)
+static void add_sentences(char *text, size_t size, const char *sentences)
 {
-    char *text = r->report.text;
-    size_t used = strlen(text);
+    const size_t used = strlen(text);
+    (void)snprintf(text + used, size - used, "%s%s", used > 0 ? " " : "", sentences);
+    zn_make_printable(text + used); /* the answer is JSON, and a file may have any name */
+}
+
+void zn_recovery_say(struct zn_recovery *r, enum zn_readers readers, const char *format, ...)
+{
+    char sentences[sizeof r->report.details];
     va_list args;
-    if (used > 0 && used + 1 < sizeof r->report.text)
-        text[used++] = ' ';
     va_start(args, format);
     /* NOLINTNEXTLINE(clang-analyzer-security.VAList): the analyzer misses the va_start of C23 */
-    (void)vsnprintf(text + used, sizeof r->report.text - used, format, args);
+    (void)vsnprintf(sentences, sizeof sentences, format, args);
     va_end(args);
-    zn_make_printable(text + used); /* the answer is JSON, and a file may have any name */
+    if (readers & ZN_TO_USERS)
+        add_sentences(r->report.text, sizeof r->report.text, sentences);
+    if (readers & ZN_TO_OPERATOR)
+        add_sentences(r->report.details, sizeof r->report.details, sentences);
 }
 
 bool zn_recovery_is_cancelled(void *recovery)
@@ -231,23 +238,29 @@ static void report_backup(const struct source *s, const struct zn_choice *choice
 {
     struct zn_recovery *r = s->recovery;
     const bool is_foreign = zn_choice_is_foreign(&s->identity, &choice->identity);
-    zn_recovery_say(r,
+    zn_recovery_say(r, ZN_TO_USERS, "The data%s%s comes from a backup. All later writes are lost.",
+                    s->row->name[0] ? " of " : "", s->row->name);
+    if (choice->skipped[0])
+        zn_recovery_say(r, ZN_TO_USERS, "Backups that may be newer could not be used.");
+    zn_recovery_say(r, ZN_TO_OPERATOR,
                     "The data of %s comes from the backup%s%s, which ends at entry %" PRIu64
                     ". All later writes are lost.",
                     s->title, choice->name[0] ? " " : "", choice->name, s->index);
     /* The end of the report must still fit. */
     if (choice->skipped[0])
-        zn_recovery_say(r, "Backups that may be newer were skipped: %s.",
-                        strlen(r->report.text) < sizeof r->report.text / 3
+        zn_recovery_say(r, ZN_TO_OPERATOR, "Backups that may be newer were skipped: %s.",
+                        strlen(r->report.details) < sizeof r->report.details / 3
                             ? choice->skipped
                             : "the machine's messages list them");
     if (is_foreign)
         zn_recovery_say(
-            r, "That backup is of another installation, so it has none of this one's writes.");
+            r, ZN_TO_ALL,
+            "That backup is of another installation, so it has none of this one's writes.");
     if (is_foreign && zn_identity_copy_id(&s->identity) != 0) {
         r->makes_copy = true;
         zn_recovery_say(
-            r, "This machine has held a copy, so the new data is a copy too, and starts paused.");
+            r, ZN_TO_ALL,
+            "This machine has held a copy, so the new data is a copy too, and starts paused.");
     }
     r->report.may_have_lost_writes = true;
 }
@@ -417,11 +430,14 @@ static void report_survivor(const struct source *s, const char *via)
                    : "The last writes are lost if only the missing machines had stored them.";
     else if (view->running & ~view->intact)
         loss = "The last writes are lost if only the damaged machines had stored them.";
+    zn_recovery_say(r, ZN_TO_USERS, "The data%s%s comes from %s. %s", s->row->name[0] ? " of " : "",
+                    s->row->name, via, loss);
     if (is_complete)
-        zn_recovery_say(r, "The data of %s comes from %s. %s", s->title, via, loss);
+        zn_recovery_say(r, ZN_TO_OPERATOR, "The data of %s comes from %s. %s", s->title, via, loss);
     else
-        zn_recovery_say(r, "The data of %s comes from %s, and ends at entry %" PRIu64 ". %s",
-                        s->title, via, s->index, loss);
+        zn_recovery_say(r, ZN_TO_OPERATOR,
+                        "The data of %s comes from %s, and ends at entry %" PRIu64 ". %s", s->title,
+                        via, s->index, loss);
     r->report.may_have_lost_writes |= !is_complete;
 }
 
@@ -472,12 +488,13 @@ static int use_all_survivors(struct sources *all)
                                 "a backup",
                                 s->title);
         if (s->is_damaged || zn_recovery_misses_log(r, s->row))
-            zn_recovery_say(r,
+            zn_recovery_say(r, ZN_TO_ALL,
                             "The data of %s is lost, so it starts empty. If you have a backup of "
                             "it, recover again with that backup.",
                             s->title);
         else
-            zn_recovery_say(r, "No running machine has ever had data of %s, so it starts empty.",
+            zn_recovery_say(r, ZN_TO_ALL,
+                            "No running machine has ever had data of %s, so it starts empty.",
                             s->title);
         r->report.may_have_lost_writes = true;
     }

@@ -130,6 +130,7 @@ static napi_value recovery_to_js(napi_env env, const struct operation *op)
     js_set(env, o, "mayHaveLostWrites", js_bool(env, op->recovery.may_have_lost_writes));
     js_set(env, o, "dropped", js_count(env, op->recovery.dropped_n));
     js_set(env, o, "text", js_text(env, op->recovery.text));
+    js_set(env, o, "details", js_text(env, op->recovery.details));
     return o;
 }
 

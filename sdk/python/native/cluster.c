@@ -147,9 +147,9 @@ static PyObject *cluster_recover(PyObject *module, PyObject *args)
         return NULL;
     PY_BLOCKING(call.status = zmqnet_cluster_recover_with(call.dir, backup, set_aside,
                                                           call.timeout_ms, &report, &call.diag));
-    return Py_BuildValue("iN(NIN)", call.status, py_text(call.diag.text),
+    return Py_BuildValue("iN(NINN)", call.status, py_text(call.diag.text),
                          PyBool_FromLong(report.may_have_lost_writes), report.dropped_n,
-                         py_text(report.text));
+                         py_text(report.text), py_text(report.details));
 }
 
 static void add_old_copy(const struct zmqnet_old_copy *copy, void *list)

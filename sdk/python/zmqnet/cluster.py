@@ -27,7 +27,8 @@ class Recovery:
     # used.
     may_have_lost_writes: bool
     dropped: int  # the number of machines that were dropped. Each is fenced when it returns
-    text: str  # for the operator: the sources, what may be lost, and where the previous data is
+    text: str  # for the users of a product: the source of the data, and what may be lost
+    details: str = ""  # the same for the operator, with entries, files and further steps
 
 
 @dataclasses.dataclass

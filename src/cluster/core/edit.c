@@ -123,13 +123,16 @@ static enum zn_edit_verdict check_majorities(const struct judging *j, uint64_t s
         if (log->term == 0)
             continue;
         uint64_t down = log->voters & ~running;
-        if (!zn_is_majority(running, log->voters) ||
+        const bool has_majority = zn_is_majority(running, log->voters);
+        if (!has_majority ||
             ((log->voters & staying) && !zn_is_majority(running, log->voters & staying)))
             return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ENOQUORUM,
                           "this change needs a majority of the voting machines, both before and "
                           "after it, but these machines cannot take part: %s. Start them. If they "
-                          "are lost for good, use `recover` to continue without them",
-                          down ? names_of(j->document, down).text : "unknown");
+                          "are lost for good, %s",
+                          down ? names_of(j->document, down).text : "unknown",
+                          has_majority ? "remove them first"
+                                       : "use `recover` to continue without them");
         if (!(log->voters & staying))
             return WAIT(j, "no machine that would remain has a vote yet");
     }
@@ -292,11 +295,13 @@ static enum zn_edit_verdict check_last_copies(const struct judging *j, uint64_t 
             continue;
         listed->is_orphan = true;
         if (!j->edit->is_stolen)
-            return decide(j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
-                          "%s may have the last copy of %s, because no other running machine has "
-                          "that log. Start all machines with a release that opens this service. If "
-                          "the data is lost for good, remove the machine as stolen",
-                          j->edit->name, zn_name_phrase("log", listed->name).text);
+            return decide(
+                j, ZN_VERDICT_BLOCKED, ZMQNET_ESTATE,
+                "%s may have the last copy of %s, because no other running machine has "
+                "that log. Start all machines with a release that opens this service. If "
+                "the data is lost for good, use `recover`, with a backup if you have one. "
+                "To give up that data instead, remove the machine as stolen",
+                j->edit->name, zn_name_phrase("log", listed->name).text);
     }
     return ZN_VERDICT_CHANGED;
 }

@@ -169,6 +169,8 @@ def test_a_recovery_from_a_backup_keeps_the_clients_and_the_revocations():
 
         report = recover(cluster, "one.backup")
         assert report["may_have_lost_writes"] and "later writes are lost" in report["text"]
+        for detail in "entry", "aside-", "revocations", "the log":
+            assert detail in report["details"] and detail not in report["text"], report
         assert cluster.count() == 2
         wait_fenced(cluster, "bravo")
         wait_until(lambda: sends("later"), 30, "the client follows")
@@ -198,7 +200,7 @@ def test_a_recovery_on_an_empty_machine_fences_nobody_and_says_so():
         assert cluster.at("alpha", "backup", "one.backup").code == 0
         cluster.create("charlie")
         report = recover(cluster, "one.backup", at="charlie")
-        assert report["dropped"] == 0 and "fences nobody" in report["text"]
+        assert report["dropped"] == 0 and "fences nobody" in report["details"]
         assert cluster.state("charlie")["id"] != cluster.state("alpha")["id"]
         assert [cluster.count(name) for name in cluster.names] == [2, 3, 2]
 

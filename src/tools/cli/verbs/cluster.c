@@ -128,12 +128,13 @@ static int recover(struct invocation *call)
         return rc;
     rc = await_machine(call, "recovery");
     if (rc != 0)
-        zn_output_warn("%s", recovery.text);
+        zn_output_warn("%s", recovery.details);
     if (call->o->json)
-        zn_json_add(&call->out, "'may_have_lost_writes':%hhd,'dropped':%u,'text':%s",
-                    recovery.may_have_lost_writes, recovery.dropped_n, recovery.text);
+        zn_json_add(&call->out, "'may_have_lost_writes':%hhd,'dropped':%u,'text':%s,'details':%s",
+                    recovery.may_have_lost_writes, recovery.dropped_n, recovery.text,
+                    recovery.details);
     else
-        zn_text_printf(&call->out, "%s\n", recovery.text);
+        zn_text_printf(&call->out, "%s\n", recovery.details);
     return rc;
 }
 
