@@ -11,6 +11,7 @@
 #include "disk/files/manifest.h"
 #include "disk/files/names.h"
 #include "os/file.h"
+#include "os/fork.h"
 #include "os/fs.h"
 #include "os/volume.h"
 #include "raft/configuration.h"
@@ -82,6 +83,41 @@ int zn_machine_make_directory(const char *dir)
         zn_volume_adopt(fd);
     zn_fs_close(&fd);
     return 0;
+}
+
+/* ---- after a deletion ---- */
+
+/* The number of the descriptor stays, because other threads use it. */
+static int adopt_new_directory(int dir_fd, const char *dir)
+{
+    int fd = zn_fs_open(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+    const int error = fd < 0 || zn_fs_lock(fd) != 0 || zn_fs_dup(fd, dir_fd) < 0 ? errno : 0;
+    zn_fs_close(&fd);
+    if (error != 0)
+        return error;
+    zn_fd_set_clofork(dir_fd, true);
+    zn_volume_adopt(dir_fd);
+    /* The operator's `mkdir` has not synced the name. The parent may be unreadable. */
+    fd = zn_fs_open(dir_fd, "..", O_RDONLY | O_DIRECTORY);
+    if (fd >= 0)
+        (void)zn_fs_fsync(fd);
+    zn_fs_close(&fd);
+    return 0;
+}
+
+int zn_machine_restore(int dir_fd, const char *dir, const char *name)
+{
+    struct stat attributes;
+    /* The log itself reports any other error. */
+    if (zn_fs_lstat(dir_fd, name, &attributes) == 0 || errno != ENOENT)
+        return 0;
+    /* The log also makes the name durable, when it moves in. */
+    if (zn_fs_mkdir(dir_fd, name) == 0 || errno != ENOENT)
+        return 0;
+    const int error = adopt_new_directory(dir_fd, dir);
+    if (error == 0)
+        (void)zn_fs_mkdir(dir_fd, name);
+    return error;
 }
 
 /* ---- before a join or a recovery ---- */

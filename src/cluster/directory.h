@@ -43,6 +43,12 @@ struct zn_path zn_recovery_path(const char *dir, const char *log);
 /* Creates the directory and its parents, unless they exist. Returns 0, or -1 with errno. */
 [[nodiscard]] int zn_machine_make_directory(const char *dir);
 
+/* Creates the subdirectory `name` of a running machine again, unless it exists. If the machine's
+ * directory was removed, this first locks the new directory at `dir`, to which `dir_fd` then
+ * refers. Creating that directory is left to the operator, because the removal may be meant.
+ * Returns 0 or an errno, which is ENOENT while there is no new directory. */
+[[nodiscard]] int zn_machine_restore(int dir_fd, const char *dir, const char *name);
+
 /* Fails if the next open could not set the logs aside, and delete the system log. Call it before a
  * join or a recovery commits. Returns 0, or the code of `diag`. */
 [[nodiscard]] int zn_machine_check_switch(int dir_fd, const char *dir, struct zmqnet_diag *diag);

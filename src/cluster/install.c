@@ -101,21 +101,34 @@ void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const c
 
 /* ---- what the program sees ---- */
 
-/* Returns the errno with which the disk of the system log fails, or 0. */
-static int system_log_error(const struct zn_cluster *cluster)
+struct system_log_fault {
+    enum zn_condition_cause cause;
+    int error; /* the errno with which its disk fails, or 0 */
+};
+
+static struct system_log_fault find_system_log_fault(const struct zn_cluster *cluster)
 {
     struct zmqnet_raft_status log = {};
     if (cluster->system_log)
         zmqnet_raft_status_get(cluster->system_log, &log, sizeof log);
     constexpr uint64_t OF_DISK =
         ZN_BECAUSE(DIRECTORY_REMOVED) | ZN_BECAUSE(DISK_OVERFLOWED) | ZN_BECAUSE(DISK_FAILED);
-    return log.condition & OF_DISK ? (int)log.disk_error : 0;
+    /* A blocked log waits for other machines, and is reported as leaderless if that lasts. */
+    const uint64_t faults = zn_condition_causes_of(ZN_CLASS_FAULT) & ~ZN_BECAUSE(BLOCKED);
+    return (struct system_log_fault){zn_condition_main_cause(log.condition & faults),
+                                     log.condition & OF_DISK ? (int)log.disk_error : 0};
+}
+
+bool zn_cluster_has_disk_problem(const struct zn_cluster *cluster)
+{
+    return cluster->directory_error != 0 ||
+           find_system_log_fault(cluster).cause != ZN_CONDITION_NONE;
 }
 
 /* The machine classifies itself. `text` receives the remedy. */
 static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *text, size_t size)
 {
-    const int log_error = system_log_error(cluster);
+    const struct system_log_fault fault = find_system_log_fault(cluster);
     const struct zn_machine_state *state = &cluster->state;
     const enum zn_life life = cluster->life;
     struct zmqnet_diag obstacle;
@@ -126,7 +139,15 @@ static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *te
                  "(zmqnet cluster join)");
         return state->standing == ZN_REMOVED ? ZN_CONDITION_REMOVED : ZN_CONDITION_SUPERSEDED;
     }
-    if (cluster->store_error == ENOENT || log_error == ENOENT) {
+    if (cluster->directory_error != 0 && cluster->directory_error != ENOENT) {
+        snprintf(text, size,
+                 "Its directory was removed, and it cannot use the new one (%s). Keep the machine "
+                 "running, and put an empty directory at the same path",
+                 cluster->directory_error == EWOULDBLOCK ? "another process runs there"
+                                                         : strerror(cluster->directory_error));
+        return ZN_CONDITION_MACHINE_DIRECTORY_REMOVED;
+    }
+    if (cluster->directory_error == ENOENT || cluster->store_error == ENOENT) {
         snprintf(text, size,
                  "Its directory was removed. Keep the machine running, and create an empty "
                  "directory at the same path. The machine then writes its files again");
@@ -172,12 +193,26 @@ static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *te
                  cluster->clone.name, cluster->clone.address);
         return ZN_CONDITION_CLONED;
     }
-    if (log_error != 0) {
+    if (fault.error == ENOENT) {
+        snprintf(text, size,
+                 "Its subdirectory " ZN_MACHINE_SYSTEM_LOG
+                 " was removed. Keep the machine running, because it is writing its files again");
+        return ZN_CONDITION_SYSTEM_LOG_FAILED;
+    }
+    if (fault.error != 0) {
         snprintf(text, size,
                  "It cannot write the subdirectory " ZN_MACHINE_SYSTEM_LOG
                  " (%s), so it does not vote on changes of the cluster. Repair or enlarge the "
                  "disk. The machine retries by itself",
-                 strerror(log_error));
+                 strerror(fault.error));
+        return ZN_CONDITION_SYSTEM_LOG_FAILED;
+    }
+    if (fault.cause != ZN_CONDITION_NONE) {
+        snprintf(text, size,
+                 "Its system log does not work (%s), so it may not vote on changes of the cluster. "
+                 "Stop the machine, delete its subdirectory " ZN_MACHINE_SYSTEM_LOG
+                 ", and start it again",
+                 zn_condition_row(fault.cause)->name);
         return ZN_CONDITION_SYSTEM_LOG_FAILED;
     }
     if (cluster->leaderless_since_us != 0 &&
@@ -304,7 +339,10 @@ static int pass_to_node(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 
 static int store(struct zn_cluster *cluster, struct zmqnet_diag *diag)
 {
-    int error = zn_state_store(&cluster->state, cluster->dir);
+    /* Without the lock, the file at this path may be that of another process. */
+    int error = cluster->directory_error;
+    if (error == 0)
+        error = zn_state_store(&cluster->state, cluster->dir);
     bool is_new_error = error != 0 && error != cluster->store_error;
     cluster->store_error = error;
     cluster->is_stored = error == 0;

@@ -66,6 +66,7 @@ struct zn_cluster_shared {
     pthread_cond_t changed;
     bool has_news;   /* the thread has something to do */
     bool wants_sync; /* a peer has come, gone, or announced another document */
+    bool has_event;  /* the system log has reported an event */
     bool is_closing;
 
     struct zn_cluster_request requests[ZN_CLUSTER_QUEUE_MAX];
@@ -135,6 +136,7 @@ struct zn_cluster {
     struct zmqnet_diag join_obstacle; /* why the join in progress has not succeeded; code 0: none */
     bool is_stored, is_installed;     /* the disk and the node have `state` */
     int store_error;                  /* the errno of the last attempt to store it */
+    int directory_error;              /* of the last zn_machine_restore() */
     struct zn_cluster_view view;      /* from the last sync, and valid for state.document */
     uint64_t leaderless_since_us;  /* the system log has no leader in spite of a majority; or 0 */
     char sibling[ZN_NAME_MAX + 1]; /* a dropped machine that will never be fenced; or "" */
@@ -181,6 +183,8 @@ void zn_cluster_settle(struct zn_cluster *cluster);
 void zn_cluster_apply_suspension(struct zn_cluster *cluster);
 /* Derives the public state and the problem from the thread's members. */
 void zn_cluster_publish(struct zn_cluster *cluster);
+/* Returns whether the directory or the system log has a problem that may end without an event. */
+bool zn_cluster_has_disk_problem(const struct zn_cluster *cluster);
 /* Tells the program to close the node. Any thread. */
 void zn_cluster_end(struct zn_cluster *cluster, const struct zmqnet_diag *why);
 

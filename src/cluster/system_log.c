@@ -77,17 +77,17 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *cluste
     return is_loaded ? 0 : -1;
 }
 
-/* The other events concern a disk or a peer, which the program's logs or the thread report. */
+/* After any other event, the thread reads the condition of the log. */
 static void on_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct zn_cluster *cluster = arg;
-    if (!event->fatal && event->kind != ZMQNET_RAFT_EVENT_CANNOT_APPLY)
-        return;
     bool is_of_files =
         event->kind == ZMQNET_RAFT_EVENT_CORRUPTION || event->kind == ZMQNET_RAFT_EVENT_MISMATCH;
     zn_mutex_lock(&cluster->shared.lock);
-    zn_error_set(&cluster->shared.system_log_failure, is_of_files ? ZMQNET_EREOPEN : ZMQNET_ECLOSED,
-                 "%s", event->text);
+    if (event->fatal || event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
+        zn_error_set(&cluster->shared.system_log_failure,
+                     is_of_files ? ZMQNET_EREOPEN : ZMQNET_ECLOSED, "%s", event->text);
+    cluster->shared.has_event = true;
     zn_cluster_wake(cluster);
     zn_mutex_unlock(&cluster->shared.lock);
 }

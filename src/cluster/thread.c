@@ -310,12 +310,21 @@ static void take_steps(struct zn_cluster *cluster, struct schedule *schedule)
         schedule->step_us = 0;
 }
 
-/* After a deletion of the file, the only copy of the machine's key may be in memory. */
-static void rewrite_deleted_file(struct zn_cluster *cluster)
+/* After a deletion, the only copy of the machine's key and of its data may be in memory. Each log
+ * writes its files and its local socket again as soon as its directory exists. */
+static void restore_deleted_files(struct zn_cluster *cluster)
 {
     struct zmqnet_diag unread;
     const struct zn_path path = zn_path_in(cluster->dir, ZN_MACHINE_FILE);
-    if (cluster->is_stored && zn_fs_access(path.text) != 0 && errno == ENOENT)
+    const char *logs = cluster->has_stand_in_logs ? ZN_STAND_IN_DIR : ZN_MACHINE_LOGS;
+    bool has_logs = false;
+    ZN_EACH_LOG (row, &cluster->state.catalog)
+        has_logs |= row->open != nullptr;
+    int error = has_logs ? zn_machine_restore(cluster->dir_fd, cluster->dir, logs) : 0;
+    if (error == 0 && cluster->system_log)
+        error = zn_machine_restore(cluster->dir_fd, cluster->dir, ZN_MACHINE_SYSTEM_LOG);
+    cluster->directory_error = error;
+    if (error == 0 && cluster->is_stored && zn_fs_access(path.text) != 0 && errno == ENOENT)
         (void)zn_cluster_commit(cluster, &unread);
 }
 
@@ -329,7 +338,6 @@ static uint64_t tend_cluster(struct zn_cluster *cluster, struct schedule *schedu
     if (state->standing == ZN_JOINED && zn_clock_us() >= schedule->sync_us) {
         bool do_all_agree = zn_sync(cluster, ZN_SYNC_BACKGROUND);
         watch_system_log(cluster);
-        rewrite_deleted_file(cluster);
         schedule->synced_us = zn_clock_us();
         schedule->sync_us = schedule->synced_us + (do_all_agree ? SYNC_IDLE_US : SYNC_AGAIN_US);
     }
@@ -351,6 +359,8 @@ static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule,
 {
     struct zmqnet_diag unread;
     uint64_t next_us = UINT64_MAX;
+    if (cluster->life != ZN_LIFE_ENDED)
+        restore_deleted_files(cluster);
     if (!cluster->is_installed)
         (void)zn_cluster_install(cluster, &unread);
     zn_cluster_settle(cluster);
@@ -370,7 +380,7 @@ static uint64_t take_turn(struct zn_cluster *cluster, struct schedule *schedule,
             zn_catalog_check(&cluster->state.catalog, ZN_OPERATION_EDIT, &unread) != 0;
         next_us = earlier(next_us, zn_clock_us() + (is_blocked ? SYNC_AGAIN_US : ZN_REPEAT_US));
     }
-    if (!cluster->is_installed)
+    if (!cluster->is_installed || zn_cluster_has_disk_problem(cluster))
         next_us = earlier(next_us, zn_clock_us() + SYNC_AGAIN_US);
     zn_cluster_publish(cluster);
     return next_us;
@@ -386,9 +396,12 @@ static void *run(void *arg)
     zn_mutex_lock(&shared->lock);
     while (!shared->is_closing) {
         bool wants_sync = shared->wants_sync;
-        shared->has_news = shared->wants_sync = false;
+        const bool had_event = shared->has_event;
+        shared->has_news = shared->wants_sync = shared->has_event = false;
         zn_mutex_unlock(&shared->lock);
         uint64_t next_us = take_turn(cluster, &schedule, wants_sync);
+        if (had_event) /* the status of the log may follow its event */
+            next_us = earlier(next_us, zn_clock_us() + SYNC_AGAIN_US);
         if (zn_cluster_is_closing(cluster))
             return NULL;
         zn_mutex_lock(&shared->lock);
