@@ -115,6 +115,11 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `the message, but the quorum is ${receipt.need}${detail}. If you send it again, ` +
             `replicas that have handled it will handle it twice. ${SEE_STATUS}`
         );
+    if (kind === "ECLUSTER" && receipt?.cause === "REMOVED")
+        return (
+            `the ${noun} was not run, because the machine no longer belongs to its cluster. Use ` +
+            "another machine, or join this one with a new token"
+        );
     const texts = {
         ENEVERSENT: `the ${noun} was never sent${detail}. ${ADVICE[receipt?.cause] ?? SEE_STATUS}`,
         EUNKNOWN:

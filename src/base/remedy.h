@@ -14,6 +14,10 @@
     "\"security\": \"none\" in the replicas' peers file (or ZMQNET_SECURITY=none at the "          \
     "replicas). Then restart the replicas"
 
+#define ZN_FENCED_TEXT                                                                             \
+    "the machine no longer belongs to its cluster, because it was removed, or the cluster has "    \
+    "recovered without it. Use another machine, or join this one with a new token"
+
 /* Advice about a replica that cannot be reached for this cause, or "" if there is none. The advice
  * must suit any program that runs a replica, and not only `zmqnet serve`. The result of the macro
  * lives until the end of the enclosing block. */

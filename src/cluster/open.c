@@ -110,6 +110,18 @@ static int prepare_log(void *arg, struct zmqnet_raft_options *options, enum zn_l
     return 0;
 }
 
+static bool is_fenced(void *arg)
+{
+    return ((const struct zn_cluster *)arg)->shown.life == ZN_LIFE_FENCED;
+}
+
+static bool awaits_key(void *arg)
+{
+    const enum zn_life life = ((const struct zn_cluster *)arg)->shown.life;
+    return life == ZN_LIFE_APPLYING || life == ZN_LIFE_MOVING || life == ZN_LIFE_SWITCH_DUE ||
+           life == ZN_LIFE_ENDED;
+}
+
 static int prepare_start(void *arg)
 {
     struct zn_cluster *cluster = arg;
@@ -604,6 +616,8 @@ int zmqnet_cluster_open(zmqnet_node **node, const struct zmqnet_cluster_options 
         .message = zn_cluster_on_message,
         .peers_changed = zn_cluster_on_peers_changed,
         .describe = zn_cluster_describe,
+        .is_fenced = is_fenced,
+        .awaits_key = awaits_key,
         .prepare_log = prepare_log,
         .prepare_start = prepare_start,
         .begin = begin,

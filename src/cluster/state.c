@@ -44,6 +44,24 @@ bool zn_state_is_new_cluster(const struct zn_machine_state *state)
 
 /* ---- the peers file ---- */
 
+/* The machines and the clients of a fenced machine's former cluster may still dial it. They are
+ * refused like revoked clients, but they are no strangers. */
+static json_t *list_former_keys(const struct zn_machine_state *state)
+{
+    const struct zn_document *document = &state->document;
+    const size_t owners_n =
+        state->standing == ZN_UNJOINED ? 0 : document->machines_n + document->clients_n;
+    json_t *list = json_array();
+    for (size_t i = 0; i < owners_n; i++) {
+        const struct zn_keys *keys = i < document->machines_n
+                                         ? &document->machines[i].keys
+                                         : &document->clients[i - document->machines_n].keys;
+        for (size_t k = 0; k < keys->n && json_array_size(list) < ZN_RETIRED_KEYS_MAX; k++)
+            zn_json_append(&list, zn_json_key(keys->bytes[k]));
+    }
+    return list;
+}
+
 /* A superseded machine may have the only copy of some writes. It keeps its role, because only then
  * does it load its state, from which an operator can take a backup. */
 static json_t *peers_of_outsider(const struct zn_machine_state *state)
@@ -63,6 +81,7 @@ static json_t *peers_of_outsider(const struct zn_machine_state *state)
     zn_json_append(&replicas, replica);
     zn_json_append(&joining, json_string(state->name));
     zn_json_put(&managed, "joining", joining);
+    zn_json_put(&managed, "revoked", list_former_keys(state));
     zn_json_put(&root, "replicas", replicas);
     zn_json_put(&root, ZN_MANAGED_MEMBER, managed);
     return root;

@@ -94,6 +94,8 @@ static int explain(const zmqnet_result *result, bool is_append, struct zmqnet_di
         return zn_error_set(diag, ZMQNET_ESECURITY, ZN_STRANGER_TEXT);
     if (rc == ZMQNET_ENEVERSENT && zn_cause_is_security(result->cause))
         return zn_error_set(diag, ZMQNET_ESECURITY, "no replica was reached (%s)", cause);
+    if (rc == ZMQNET_ECLUSTER && result->cause == ZMQNET_CAUSE_REMOVED)
+        return zn_error_set(diag, rc, ZN_FENCED_TEXT);
     if (rc == ZMQNET_ENOLOG)
         return zn_error_set(diag, rc, "there is no such log, or it does not use the service core");
     if (result->reply_bytes > 0) {
@@ -218,11 +220,24 @@ static json_t *request_by_state(const char *name, const struct zmqnet_work_selec
 
 /* ---- queries ---- */
 
+/* Keeps the rows if the leader cannot execute, because the operator then needs them most. */
+static void ask_leader(const struct zmqnet_operator *op, const json_t *request, json_t **rows)
+{
+    struct zmqnet_diag unread;
+    json_t *of_leader;
+    if (ask(op, request, true, &of_leader, &unread) != 0)
+        return;
+    json_decref(*rows);
+    *rows = of_leader;
+}
+
 int zn_operator_backlog(const struct zmqnet_operator *op, zn_operator_on_row *on_row, void *arg,
                         struct zmqnet_diag *diag)
 {
     json_t *rows, *request = json_pack("{ss}", "admin", "backlog");
     int rc = ask(op, request, false, &rows, diag);
+    if (json_is_true(json_object_get(json_array_get(rows, 0), "is_tentative")))
+        ask_leader(op, request, &rows);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         const struct zmqnet_function_status counts = {

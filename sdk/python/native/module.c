@@ -23,6 +23,7 @@ static const struct {
                  {CONSTANT(CAUSE_LEGACY)},
                  {CONSTANT(CAUSE_MESH)},
                  {CONSTANT(CAUSE_NO_RIGHT)},
+                 {CONSTANT(CAUSE_REMOVED)},
                  {CONSTANT(CAUSE_STRANGER)},
                  {CONSTANT(CAUSE_TOO_OLD)},
                  {CONSTANT(CHANNEL_MAX)},

@@ -129,6 +129,11 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
             f"message, but the quorum is {receipt.need}{detail}. If you send it again, replicas "
             f"that have handled it will handle it twice. {SEE_STATUS}"
         )
+    if error.status == lib.ECLUSTER and why == cause_text(lib.CAUSE_REMOVED):
+        return (
+            f"the {noun} was not run, because the machine no longer belongs to its cluster. Use "
+            "another machine, or join this one with a new token"
+        )
     texts = {
         lib.ENEVERSENT: f"the {noun} was never sent{detail}. {advice}",
         lib.EUNKNOWN: (

@@ -28,6 +28,7 @@ CAUSE_CRASHED: int
 CAUSE_LEGACY: int
 CAUSE_MESH: int
 CAUSE_NO_RIGHT: int
+CAUSE_REMOVED: int
 CAUSE_STRANGER: int
 CAUSE_TOO_OLD: int
 CHANNEL_MAX: int
@@ -406,7 +407,7 @@ def cluster_grant(dir: bytes, timeout_ms: int, name: str, right: str, path: byte
 def cluster_revoke(dir: bytes, timeout_ms: int, name: str, /) -> Outcome: ...
 def cluster_recover(
     dir: bytes, timeout_ms: int, backup: Name, set_aside: bool, /
-) -> tuple[int, str, tuple[bool, int, str]]: ...
+) -> tuple[int, str, tuple[bool, int, str, str]]: ...
 def cluster_old_copies(
     dir: bytes, timeout_ms: int, to_delete: Name, /
 ) -> tuple[int, str, list[tuple[str, int, int]]]: ...

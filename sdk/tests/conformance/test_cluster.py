@@ -398,6 +398,12 @@ def test_a_removed_machine_opens_reports_it_and_joins_again(machines):
     replica, worker = (machines.open("bravo", join=old_token) for _ in range(2))
     script = machines.driver().start(SHOP, data_dir="bravo", replica=False).ready()
     assert is_fenced(replica) and is_fenced(worker) and is_fenced(script)
+    for caller in replica, worker, script:  # a call that waited would outlast the test
+        for error in (
+            fails("ECLUSTER", add, caller, "never", timeout=300),
+            fails("ECLUSTER", caller.query, KEYS, timeout=300),
+        ):
+            assert "no longer belongs to its cluster" in error.text
     worker.cluster("join", machines.invite(alpha), timeout=60)
     assert [add(worker, "gin"), add(replica, "ale")] == [3, 4]
     assert "fenced" not in codes(worker)

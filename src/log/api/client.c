@@ -327,7 +327,11 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
         rc = send_request(call, call->request, left_ms, on_response);
     }
     if (rc != 0)
-        complete(call, zn_result_failure((struct zmqnet_retry_token){0}, rc), receipt);
+        complete(call,
+                 zn_result_of_response(
+                     (struct zmqnet_retry_token){0},
+                     &(struct zn_log_response){.status = rc, .is_fenced = response.is_fenced}),
+                 receipt);
 }
 
 /* ---- calls ---- */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/id.h"
+#include "base/remedy.h"
 #include "base/simulation.h"
 #include "base/units.h"
 #include "log/api/collector.h"
@@ -36,6 +37,17 @@ struct incoming {
 static int refuse(const struct incoming *in, int status, const char *why)
 {
     return zn_respond_failure(in->raft->actor->node, in->token, in->request.operation, status, why);
+}
+
+static struct zn_log_response fenced_response(enum zn_log_operation operation)
+{
+    return (struct zn_log_response){
+        .operation = operation,
+        .status = ZMQNET_ECLUSTER,
+        .text = ZN_FENCED_TEXT,
+        .text_bytes = sizeof ZN_FENCED_TEXT - 1,
+        .is_fenced = true,
+    };
 }
 
 /* For a call that another replica may serve. */
@@ -375,6 +387,10 @@ static int serve_call(const struct incoming *in)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(raft->actor->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
+    if (zn_node_is_fenced(raft->actor->node)) {
+        const struct zn_log_response response = fenced_response(request->operation);
+        return zn_respond(raft->actor->node, in->token, &response);
+    }
     if (is_backup_during_dispute(in))
         return zn_group_summarize(raft->group).leader == ZN_NO_SLOT
                    ? refuse(in, ZMQNET_ENOLEADER, nullptr)
@@ -573,6 +589,10 @@ void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_mes
     const struct zn_logs *logs = arg;
     /* A message takes the place of the one with the same `seq`. */
     zn_route_cancel(logs, m->from);
+    if (m->body && zn_node_is_fenced(node)) {
+        zn_respond_to_poller(node, m->from, fenced_response(ZN_LOG_QUERY));
+        return;
+    }
     char why[ZN_LOG_TEXT_MAX] = "";
     struct zn_log_response failure = {.text = why};
     failure.status = m->body ? watch(node, logs, m, why, &failure.is_running) : 0;

@@ -241,8 +241,8 @@ void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *res
 void zn_proposals_complete_first(struct zn_proposal **ended)
 {
     struct zn_proposal *proposal = *ended;
-    const struct zn_log_response response = {.status = proposal->status,
-                                             .crashed = proposal->crashed};
+    const struct zn_log_response response = {
+        .status = proposal->status, .crashed = proposal->crashed, .is_fenced = proposal->is_fenced};
     const zmqnet_result failure =
         zn_result_of_response(zn_retry_token_of(proposal->command), &response);
     *ended = proposal->next;
@@ -259,6 +259,8 @@ static void end_early(struct zn_proposal *proposal, int status)
         zn_proposals_confirm(&calls->proposals, proposal->command->id);
     remember_crashes(proposal);
     proposal->status = status;
+    proposal->is_fenced = status == ZMQNET_ECLUSTER && !calls->view.is_stopped &&
+                          zn_node_is_fenced(calls->actor->node);
     proposal->next = calls->proposals.ended;
     calls->proposals.ended = proposal;
     zn_schedule_turn(calls->actor);

@@ -48,6 +48,7 @@ struct zn_proposal {
     /* For a proposal that has ended without an entry that is applied here. */
     struct zn_proposal *next; /* also links the proposals that are gathered in a batch */
     int status;
+    bool is_fenced; /* as in struct zn_log_response */
     /* The result from the member to which the append was forwarded, or NULL. If set, it overrides
      * `status`. */
     zmqnet_result *forwarded_result;

@@ -20,6 +20,8 @@ zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
     if (!zn_log_is_done(response->status)) {
         zmqnet_result failure = zn_result_failure(retry_token, response->status);
         failure.cause = response->is_expired ? ZMQNET_CAUSE_TOO_OLD : ZMQNET_CAUSE_NONE;
+        if (response->is_fenced && response->status == ZMQNET_ECLUSTER)
+            failure.cause = ZMQNET_CAUSE_REMOVED;
         if (zn_exposure_count(&response->crashed) >= ZN_CRASHES_MAX)
             failure.cause = ZMQNET_CAUSE_CRASHED;
         return failure;

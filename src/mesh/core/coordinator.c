@@ -32,31 +32,44 @@
 #define SUSPECT_US (1ull << 42)
 #define NEVER_US UINT64_MAX
 
-/* If all replicas are down, returns one that rejects us; otherwise -1. */
-static int find_refusal(struct zn_mesh *m, const struct zn_call *c)
+/* Whether the other replicas would reject us too. A machine of a managed cluster may have been
+ * removed or installed again, so only its verdict on our key speaks for the others. */
+static bool speaks_for_all(const struct zn_mesh *m, const struct zn_peer *p)
 {
+    return zn_peer_rejects_us(p) && p->cause != ZMQNET_CAUSE_REMOVED &&
+           (!m->peer_file->managed.is_on || p->cause == ZMQNET_CAUSE_OUR_KEY);
+}
+
+/* If all replicas are down, and waiting for them is useless, returns one that rejects us; otherwise
+ * -1. It considers only the replica `only`, unless that is -1. `c` may be NULL. */
+static int find_refusal(const struct zn_mesh *m, const struct zn_call *c, int only)
+{
+    int speaker = -1;
     int refusing = -1;
+    bool do_all_refuse = true;
     for (int p = 0; p < (int)m->n; p++) {
-        if (m->peers[p].state != ZMQNET_STATE_DOWN)
+        const struct zn_peer *peer = &m->peers[p];
+        if (only >= 0 && p != only)
+            continue;
+        if (peer->state != ZMQNET_STATE_DOWN)
             return -1;
-        if (refusing < 0 && zn_peer_rejects_us(&m->peers[p]) && zn_call_delivery(m, c, p)->name)
+        if (!zn_is_member(m, p))
+            continue;
+        do_all_refuse &= zn_peer_rejects_us(peer);
+        if (c && !zn_call_delivery(m, c, p)->name)
+            continue;
+        if (speaker < 0 && speaks_for_all(m, peer))
+            speaker = p;
+        if (refusing < 0)
             refusing = p;
     }
-    return refusing;
+    return speaker < 0 && do_all_refuse ? refusing : speaker;
 }
 
 enum zmqnet_cause zn_mesh_rejection(const struct zn_mesh *m)
 {
-    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
-    for (int p = 0; zn_is_client(m) && p < (int)m->n; p++) {
-        if (m->via_only >= 0 && p != m->via_only)
-            continue;
-        if (m->peers[p].state != ZMQNET_STATE_DOWN)
-            return ZMQNET_CAUSE_NONE;
-        if (zn_peer_rejects_us(&m->peers[p]))
-            cause = m->peers[p].cause;
-    }
-    return cause;
+    const int refusing = zn_is_client(m) ? find_refusal(m, nullptr, m->via_only) : -1;
+    return refusing >= 0 ? m->peers[refusing].cause : ZMQNET_CAUSE_NONE;
 }
 
 /* A batch counts once, or most batches would be probes. */
@@ -133,7 +146,7 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
     if (chosen < 0 || !is_working(m, c, chosen))
         chosen = find_soonest(m, c, chosen);
     if (chosen < 0)
-        return find_refusal(m, c);
+        return find_refusal(m, c, -1);
 
     struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))

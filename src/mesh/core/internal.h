@@ -165,8 +165,8 @@ static inline bool zn_is_unlisted(const struct zn_mesh *m, int peer)
     return zn_set_has(&m->peer_file->unlisted, peer);
 }
 
-static inline struct zmqnet_delivery *zn_call_delivery(struct zn_mesh *m, const struct zn_call *c,
-                                                       int peer)
+static inline struct zmqnet_delivery *zn_call_delivery(const struct zn_mesh *m,
+                                                       const struct zn_call *c, int peer)
 {
     return &m->calls.deliveries[c->slot * m->n + (uint32_t)peer];
 }

@@ -89,11 +89,12 @@ static inline bool zn_peer_answers(const struct zn_peer *p)
     return zn_peer_is_up(p) || p->state == ZMQNET_STATE_CLOSING;
 }
 
-/* Was the connection refused for security reasons? Only a configuration change helps,
- * so clients do not wait for such a peer. */
+/* Was the connection refused for security reasons, or by a machine that has left its cluster? Only
+ * a configuration change helps, so clients do not wait for such a peer. */
 static inline bool zn_peer_rejects_us(const struct zn_peer *p)
 {
-    return p->state == ZMQNET_STATE_DOWN && zn_cause_is_security(p->cause);
+    return p->state == ZMQNET_STATE_DOWN &&
+           (zn_cause_is_security(p->cause) || p->cause == ZMQNET_CAUSE_REMOVED);
 }
 
 /* Initializes a free slot for a replica. `name` must be interned. */

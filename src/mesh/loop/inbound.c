@@ -195,6 +195,11 @@ static bool message(void *arg, zn_return_address from, const uint8_t *bytes, siz
 
 static void event(void *arg, const struct zn_event *event)
 {
+    const struct zn_manager *manager = ((const zmqnet_node *)arg)->manager;
+    /* A joiner takes up its new key only after the cluster has listed that key. */
+    if (event->type == ZN_EV_COUNT && event->counter == ZN_COUNT_wrong_key && manager &&
+        manager->awaits_key(manager->arg))
+        return;
     if (!zn_relay_event(arg, event))
         zn_node_step(arg, event);
 }

@@ -53,8 +53,10 @@ struct zn_long_poll {
     uint64_t unheld_us;
     struct zn_set asked; /* in this round */
     uint64_t backoff_us;
-    int failure;            /* the last refusal */
-    struct zn_set diverged; /* the replicas that have refused with ZMQNET_EDIVERGED */
+    int failure; /* the last refusal */
+    /* The replicas that have refused with ZMQNET_EDIVERGED, or because they are fenced. */
+    struct zn_set unfit;
+    bool is_fenced; /* that is the reason for `failure` */
     struct zn_exposure exposure;
     uint64_t paused_until_us; /* 0: it has not paused for a crash */
 
@@ -117,13 +119,14 @@ static void end_with(struct zn_long_poll *poll, int status, enum zmqnet_cause ca
 static void move_on(struct zn_long_poll *poll, int failure)
 {
     if (failure == ZMQNET_EDIVERGED)
-        zn_set_add(&poll->diverged, poll->replica);
+        zn_set_add(&poll->unfit, poll->replica);
+    poll->is_fenced = false;
     leave_replica(poll);
     if (poll->is_held) {
         poll->is_held = false;
         poll->unheld_us = poll->node->now_us;
         poll->asked = (struct zn_set){0};
-        poll->diverged = (struct zn_set){0};
+        poll->unfit = (struct zn_set){0};
         poll->backoff_us = ZN_BACKOFF_FIRST_US;
     }
     /* A replica without any log says the least. */
@@ -160,7 +163,10 @@ static void receive(struct zn_long_poll *poll, const struct zn_msg *msg)
     if (!has_response) {
         move_on(poll, msg->code == ZMQNET_CODE_MAX ? ZMQNET_ENOLOG : ZMQNET_ENOLEADER);
     } else if (msg->code == ZMQNET_CODE_TRY_ANOTHER && !zn_log_is_done(response.status)) {
+        if (response.is_fenced)
+            zn_set_add(&poll->unfit, poll->replica);
         move_on(poll, response.status);
+        poll->is_fenced = response.is_fenced;
     } else if (response.status == 0 && response.hash == 0) {
         end_with(poll, ZMQNET_EPROTO, ZMQNET_CAUSE_NONE);
     } else {
@@ -315,12 +321,12 @@ static bool is_admitted(const struct zn_long_poll *poll, int replica)
     return replica == node->self || zn_crashes_admit(node->mesh, poll->exposure, replica);
 }
 
-static bool have_all_diverged(const struct zn_long_poll *poll)
+static bool are_all_unfit(const struct zn_long_poll *poll)
 {
     for (int replica = 0; replica < (int)poll->node->peers->n; replica++)
-        if (is_meant(poll, replica) && !zn_set_has(&poll->diverged, replica))
+        if (is_meant(poll, replica) && !zn_set_has(&poll->unfit, replica))
             return false;
-    return !zn_set_is_empty(&poll->diverged);
+    return !zn_set_is_empty(&poll->unfit);
 }
 
 /* Rule 4. Returns whether the poll is pausing. */
@@ -367,8 +373,8 @@ static void try_next(struct zn_long_poll *poll)
     if (rejection != ZMQNET_CAUSE_NONE) {
         end_with(poll, ZMQNET_ENEVERSENT, rejection);
     } else if (node->now_us >= poll->unheld_us + poll->spec.request.leader_wait_ms * ZN_MS ||
-               have_all_diverged(poll)) {
-        end_with(poll, poll->failure, ZMQNET_CAUSE_NONE);
+               are_all_unfit(poll)) {
+        end_with(poll, poll->failure, poll->is_fenced ? ZMQNET_CAUSE_REMOVED : ZMQNET_CAUSE_NONE);
     } else {
         poll->asked = (struct zn_set){0};
         schedule(poll, node->now_us + poll->backoff_us);

@@ -25,6 +25,9 @@ struct zn_manager {
     /* A peer has changed its state, or has announced another peers file. */
     void (*peers_changed)(void *arg);
     void (*describe)(void *arg, zmqnet_status *status); /* sets the members `cluster_...` */
+    bool (*is_fenced)(void *arg);
+    /* Whether the others may already dial the machine with a key that its node does not have. */
+    bool (*awaits_key)(void *arg);
     /* Completes and checks the options of a log that the program is opening. Runs in that thread.
      * *past is ZN_PAST_UNKNOWN unless the function changes it. Returns 0, or the code of `diag`. */
     int (*prepare_log)(void *arg, struct zmqnet_raft_options *options, enum zn_log_past *past,

@@ -203,6 +203,8 @@ uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
 /* Returns whether a reload has removed the caller's key, or has lowered its right below
  * `needed`. */
 bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller, enum zmqnet_right needed);
+/* Returns whether this machine no longer belongs to its managed cluster. In the loop. */
+bool zn_node_is_fenced(const zmqnet_node *node);
 
 /* Answers a long poll with a handler's code. ZMQNET_LATER sends the interim reply that says that
  * the poll is being held. */

@@ -108,6 +108,27 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
     return rc;
 }
 
+/* A majority of the voters has stored every change of a managed cluster. */
+static bool may_be_behind(void *arg)
+{
+    const zmqnet_node *node = arg;
+    unsigned voters_n = 0;
+    unsigned agreeing_n = 0;
+    for (int peer = 0; peer < (int)node->peers->n; peer++) {
+        const struct zmqnet_replica *replica = &node->peers->replicas[peer].shown;
+        if (!replica->name || zn_set_has(&node->peers->unlisted, peer))
+            continue;
+        const bool agrees = peer == node->self || zn_mesh_agrees(node->mesh, peer);
+        if (!agrees && zn_mesh_is_up(node->mesh, peer))
+            return true;
+        const bool votes =
+            replica->role == ZMQNET_ROLE_MEMBER || replica->role == ZMQNET_ROLE_WITNESS;
+        voters_n += votes;
+        agreeing_n += votes && agrees;
+    }
+    return 2 * agreeing_n <= voters_n;
+}
+
 static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_diag *diag)
 {
     struct zn_transport_config config = {
@@ -124,6 +145,7 @@ static int transport_open(zmqnet_node *node, const char *listen, struct zmqnet_d
         .unauthenticated_max = connections_max(4, ZN_UNAUTHENTICATED_MAX),
         .seed = zn_rand_incarnation(),
         .sink = zn_node_sink(node),
+        .may_be_behind = may_be_behind,
     };
     return zn_transport_open(&config, &node->transport, diag);
 }
@@ -397,6 +419,11 @@ void zn_node_set_manager(zmqnet_node *node, const struct zn_manager *manager)
 const struct zn_manager *zn_node_manager(const zmqnet_node *node) { return node->manager; }
 
 bool zn_node_is_managed(const zmqnet_node *node) { return node->manager != NULL; }
+
+bool zn_node_is_fenced(const zmqnet_node *node)
+{
+    return node->manager && node->manager->is_fenced(node->manager->arg);
+}
 
 void zn_node_suspend(zmqnet_node *node, bool is_suspended) { node->is_suspended = is_suspended; }
 

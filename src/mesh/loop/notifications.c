@@ -56,8 +56,6 @@ static void emit_event(zmqnet_node *node, const struct zn_notification *n)
 /* A joiner takes up its new key and its port only after the cluster has listed them. */
 static bool is_part_of_join(const zmqnet_node *node, const struct zn_notification *n)
 {
-    if (n->id == ZN_NOTIFICATION_BAD_INPUT)
-        return node->is_suspended && n->counter == ZN_COUNT_wrong_key;
     int peer = n->id == ZN_NOTIFICATION_PEER_DOWN ? zmqnet_peers_find(node->file, n->name) : -1;
     return peer >= 0 && node->file->replicas[peer].is_joining;
 }

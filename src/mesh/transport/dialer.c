@@ -401,7 +401,7 @@ bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c)
 void zn_dialer_abort(struct zn_transport *t, struct zn_conn *c)
 {
     bool connected = c->state == ZN_CONN_HANDSHAKE;
-    attempt_failed(t, c, connected ? zn_security_cause(c) : ZMQNET_CAUSE_TIMEOUT);
+    attempt_failed(t, c, connected ? zn_security_cause(t, c) : ZMQNET_CAUSE_TIMEOUT);
 }
 
 void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c)

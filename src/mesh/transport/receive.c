@@ -35,7 +35,7 @@ static void refuse(struct zn_transport *t, struct zn_conn *c, enum zn_refusal wh
     bool notified = c->state == ZN_CONN_HANDSHAKE && zn_zmtp_refuse(&c->zmtp, &t->input);
     if (notified)
         zn_conn_answer(t, c);
-    if (!c->zmtp.is_mtu_probe)
+    if (!c->zmtp.is_mtu_probe && !zn_security_expects(t, c, why))
         zn_conn_refused(t, c, why);
     zn_conn_linger(t, c, !notified && why != ZN_REFUSED_clients_full);
     if (open)

@@ -72,12 +72,47 @@ static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
     return known;
 }
 
+static bool is_outsider(const struct zn_managed *managed)
+{
+    return managed->is_on && managed->lineage.cluster_id == 0;
+}
+
+static bool is_guest(const struct zn_managed *managed, const uint8_t key[ZN_KEY_BYTES])
+{
+    for (const struct zn_guest *g = managed->guests; g < managed->guests + managed->guests_n; g++)
+        if (memcmp(g->key, key, ZN_KEY_BYTES) == 0)
+            return true;
+    return false;
+}
+
+/* For a key that the listener refuses. A revocation is final, so it needs no excuse. */
+static enum zn_zmtp_excuse find_excuse(const struct zn_transport *t, const struct zn_conn *c)
+{
+    const struct zn_managed *managed = &t->config.peers->managed;
+    if (is_outsider(managed))
+        return ZN_EXCUSE_OUTSIDE;
+    const bool may_be_new = managed->is_on && !is_guest(managed, c->curve.their_key);
+    return may_be_new && t->config.may_be_behind && t->config.may_be_behind(t->config.sink.arg)
+               ? ZN_EXCUSE_BEHIND
+               : ZN_EXCUSE_NONE;
+}
+
+/* The guests of an outsider are the machines and the clients of its former cluster. */
+bool zn_security_expects(const struct zn_transport *t, const struct zn_conn *c, enum zn_refusal why)
+{
+    const struct zn_managed *managed = &t->config.peers->managed;
+    return why == ZN_REFUSED_unknown_key && is_outsider(managed) &&
+           is_guest(managed, c->curve.their_key);
+}
+
 enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
 {
     const struct zn_principal *who = &c->principal;
     bool known = find_owner(t, c);
     if (!is_keyed(c))
         return known ? ZN_REFUSED_NOT : ZN_REFUSED_other_mechanism;
+    if (!known && c->peer < 0)
+        c->zmtp.excuse = find_excuse(t, c);
     /* After the dial began, another peers file may have given the key to somebody else. */
     if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
         return ZN_REFUSED_unknown_key;
@@ -101,13 +136,21 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
 
 /* The listener refuses the first command of the handshake if we have a wrong key for the listener,
  * and the second if the listener does not know ours. */
-enum zmqnet_cause zn_security_cause(const struct zn_conn *c)
+enum zmqnet_cause zn_security_cause(const struct zn_transport *t, const struct zn_conn *c)
 {
     if (c->zmtp.error == ZN_REFUSED_other_mechanism)
         return ZMQNET_CAUSE_SECURITY;
-    if (c->zmtp.error == ZN_REFUSED_error_command && is_keyed(c))
-        return c->curve.commands == 0 ? ZMQNET_CAUSE_ITS_KEY : ZMQNET_CAUSE_OUR_KEY;
-    return ZMQNET_CAUSE_HANDSHAKE;
+    if (c->zmtp.excuse == ZN_EXCUSE_BEHIND && t->config.peers->managed.is_on)
+        return ZMQNET_CAUSE_UNLISTED;
+    if (c->zmtp.excuse == ZN_EXCUSE_OUTSIDE && t->config.peers->managed.is_on)
+        return ZMQNET_CAUSE_REMOVED;
+    if (c->zmtp.error != ZN_REFUSED_error_command || !is_keyed(c))
+        return ZMQNET_CAUSE_HANDSHAKE;
+    if (c->curve.commands > 0)
+        return ZMQNET_CAUSE_OUR_KEY;
+    /* A joiner takes up its new key only after the cluster has listed that key. */
+    return t->config.peers->replicas[c->peer].is_joining ? ZMQNET_CAUSE_CONNECTING
+                                                         : ZMQNET_CAUSE_ITS_KEY;
 }
 
 struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection number)

@@ -18,6 +18,9 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c);
  * if the key is gone or has another owner. */
 bool zn_security_reauthorize(const struct zn_transport *t, struct zn_conn *c);
 /* Returns the likely cause of a failed handshake on a connection that we dialled. */
-enum zmqnet_cause zn_security_cause(const struct zn_conn *c);
+enum zmqnet_cause zn_security_cause(const struct zn_transport *t, const struct zn_conn *c);
+/* Returns whether a refusal is to be expected while the cluster changes, and so is no bad input. */
+bool zn_security_expects(const struct zn_transport *t, const struct zn_conn *c,
+                         enum zn_refusal why);
 
 #endif

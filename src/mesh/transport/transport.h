@@ -69,6 +69,9 @@ struct zn_transport_config {
     uint32_t unauthenticated_max;
     uint64_t seed; /* seeds the random jitter */
     struct zn_transport_sink sink;
+    /* Returns whether a machine of a managed cluster may have missed a change of its peers file.
+     * Receives sink.arg, and may be NULL. */
+    bool (*may_be_behind)(void *arg);
 };
 
 struct zn_transport;

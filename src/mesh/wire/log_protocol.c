@@ -301,7 +301,8 @@ enum {
     RESPONSE_CRASHED,
     RESPONSE_ALSO_CRASHED,
     RESPONSE_RUNNING,
-    RESPONSE_FIELDS = RESPONSE_RUNNING,
+    RESPONSE_FENCED,
+    RESPONSE_FIELDS = RESPONSE_FENCED,
 };
 
 static size_t sent_text_bytes(const struct zn_log_response *response)
@@ -345,6 +346,7 @@ size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *t
     zn_proto_put_fixed64(&out, RESPONSE_CRASHED, response->crashed.processes[0]);
     zn_proto_put_fixed64(&out, RESPONSE_ALSO_CRASHED, response->crashed.processes[1]);
     zn_proto_put_number(&out, RESPONSE_RUNNING, response->is_running);
+    zn_proto_put_number(&out, RESPONSE_FENCED, response->is_fenced);
     return (size_t)(out.at - to);
 }
 
@@ -381,6 +383,7 @@ static void take_response_field(struct zn_span *in, struct zn_log_response *r)
     case FIXED64(RESPONSE_HASH): r->hash = zn_proto_take_fixed64(in); break;
     case FIXED64(RESPONSE_CRASHED): r->crashed.processes[0] = zn_proto_take_fixed64(in); break;
     case FIXED64(RESPONSE_ALSO_CRASHED): r->crashed.processes[1] = zn_proto_take_fixed64(in); break;
+    case VARINT(RESPONSE_FENCED): r->is_fenced = zn_proto_take_number(in) != 0; break;
     case VARINT(RESPONSE_RUNNING): r->is_running = zn_proto_take_number(in) != 0; break;
     default: *in = zn_proto_skip(*in, tag);
     }
@@ -409,7 +412,7 @@ bool zn_log_is_lasting(const struct zmqnet_delivery *answer)
 {
     struct zn_log_response response;
     return zn_log_response_decode(answer->reply, answer->reply_bytes, &response) &&
-           (response.status == ZMQNET_EDIVERGED ||
+           (response.status == ZMQNET_EDIVERGED || response.status == ZMQNET_ECONFLICT ||
             (response.status == ZMQNET_ECLUSTER && response.text_bytes > 0));
 }
 

@@ -114,14 +114,29 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
     return answer(in, START_BYTES, ZN_GREETING_BYTES - START_BYTES);
 }
 
+static const char *const excuses[] = {
+    [ZN_EXCUSE_NONE] = "", [ZN_EXCUSE_BEHIND] = "behind", [ZN_EXCUSE_OUTSIDE] = "outside"};
+
+static enum zn_zmtp_excuse excuse_read(const struct zn_zmtp_command *error)
+{
+    for (enum zn_zmtp_excuse excuse = ZN_EXCUSE_BEHIND; excuse <= ZN_EXCUSE_OUTSIDE; excuse++) {
+        const size_t n = strlen(excuses[excuse]);
+        if (error->data_bytes == 1 + n && memcmp(error->data + 1, excuses[excuse], n) == 0)
+            return excuse;
+    }
+    return ZN_EXCUSE_NONE;
+}
+
 bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
-    static const uint8_t error[] = {ZN_FRAME_COMMAND, 7, 5, 'E', 'R', 'R', 'O', 'R', 0};
     if (!z->wants_error)
         return false;
     if (z->mechanism) {
-        memcpy(in->answer, error, sizeof error);
-        answer(in, 0, sizeof error);
+        /* The reason has the same form as a name: its length, and then its characters. */
+        uint8_t *body = in->answer + zn_frame_header_bytes(0);
+        size_t n = zn_zmtp_command_write_name(body, "ERROR");
+        n += zn_zmtp_command_write_name(body + n, excuses[z->excuse]);
+        answer(in, 0, zn_frame_write_header(in->answer, ZN_FRAME_COMMAND, n) + n);
     } else { /* our greeting names a mechanism that we accept */
         greeting_write(in->answer, z->accepted[0]);
         answer(in, START_BYTES, ZN_GREETING_BYTES - START_BYTES);
@@ -209,8 +224,10 @@ static enum zn_zmtp_event command_next(struct zn_zmtp *z, struct zn_zmtp_input *
 
         if (!zn_zmtp_command_read(in->data, in->bytes, &command))
             return failed(z, ZN_REFUSED_bad_command);
-        if (zn_zmtp_command_is(&command, "ERROR"))
+        if (zn_zmtp_command_is(&command, "ERROR")) {
+            z->excuse = z->dialer ? excuse_read(&command) : ZN_EXCUSE_NONE;
             return failed(z, ZN_REFUSED_error_command);
+        }
         if (!z->open)
             return handshake(z, in, &command);
         if (zn_zmtp_command_is(&command, "PING"))

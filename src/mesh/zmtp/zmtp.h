@@ -74,6 +74,14 @@ struct zn_zmtp_input {
     uint8_t answer[ZN_ZMTP_ANSWER_MAX];
 };
 
+/* The reason in an ERROR command, with which a listener says that its refusal of a key does not
+ * prove that the key is invalid (docs/reference/wire.md). */
+enum zn_zmtp_excuse : uint8_t {
+    ZN_EXCUSE_NONE,
+    ZN_EXCUSE_BEHIND,  /* it may have missed a change of its cluster */
+    ZN_EXCUSE_OUTSIDE, /* it belongs to no cluster */
+};
+
 struct zn_zmtp {
     /* Set by the owner of the connection before zn_zmtp_greet(); all other fields are zero then. */
     bool dialer;
@@ -88,7 +96,8 @@ struct zn_zmtp {
     bool knows_ping;                      /* the other side has announced ZMTP 3.1 or later */
     /* The greeting is an MTU probe: it fails, but does not count as bad input. */
     bool is_mtu_probe;
-    bool wants_error; /* the dialer wants an ERROR command if it is refused */
+    bool wants_error;           /* the dialer wants an ERROR command if it is refused */
+    enum zn_zmtp_excuse excuse; /* what the listener sends, or what the dialer has received */
     enum zn_refusal error;
 };
 

@@ -95,8 +95,8 @@ bool zn_problem_is_outage(int zmqnet_code, enum zmqnet_cause cause)
     case ZMQNET_EUNKNOWN:
     case ZMQNET_ENOLEADER:
     case ZMQNET_EFULL:
-    case ZMQNET_ECONFLICT:
-    case ZMQNET_ECLUSTER: return true;
+    case ZMQNET_ECONFLICT: return true;
+    case ZMQNET_ECLUSTER: return cause != ZMQNET_CAUSE_REMOVED; /* the machine is fenced */
     default: return false;
     }
 }

@@ -181,7 +181,10 @@ STATE_TEST(a_machine_outside_of_its_cluster_admits_nobody_else)
         stored.standing = (enum zn_standing_in_cluster)standing;
         assert_int_equal(zn_state_peers(&stored, &peers), 0);
         assert_int_equal(peers->n, is_joined ? 3 : 1);
-        assert_int_equal(peers->clients_n + peers->managed.guests_n, is_joined ? 2 : 0);
+        size_t admitted_n = peers->clients_n;
+        for (size_t i = 0; i < peers->managed.guests_n; i++)
+            admitted_n += peers->managed.guests[i].kind != ZN_GUEST_REVOKED;
+        assert_int_equal(admitted_n, is_joined ? 2 : 0);
         assert_int_equal(peers->replicas[zmqnet_peers_find(peers, "m1")].shown.role,
                          is_joined || standing == ZN_SUPERSEDED ? ZMQNET_ROLE_MEMBER
                                                                 : ZMQNET_ROLE_NONE);

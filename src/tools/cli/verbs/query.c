@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/remedy.h"
 #include "base/units.h"
 #include "mesh/peers/placement.h"
 #include "tools/cli/command.h"
@@ -125,10 +126,11 @@ static void describe_failure(const struct asker *a, struct zn_problem *problem)
     struct zn_text text = {0};
     if (a->o->name != NULL)
         zn_text_printf(&text, "%s: ", a->o->name);
-    zn_text_add(&text, what);
+    const bool is_fenced = r->status == ZMQNET_ECLUSTER && r->cause == ZMQNET_CAUSE_REMOVED;
+    zn_text_add(&text, is_fenced ? ZN_FENCED_TEXT : what);
     if (r->cause == ZMQNET_CAUSE_NO_RIGHT || r->status == ZMQNET_ESECURITY)
         hint = "pass --key with a key that has the right \"read\"";
-    if (r->cause != ZMQNET_CAUSE_NONE)
+    if (r->cause != ZMQNET_CAUSE_NONE && !is_fenced)
         zn_text_printf(&text, " (%s)", zmqnet_cause_text(r->cause));
     zn_problem_set(problem, zn_problem_kind_for(r->status, r->cause), hint, "%s",
                    zn_text_string(&text));

@@ -156,6 +156,19 @@ TEST(a_blocking_query_and_its_answer)
     assert_int_equal(response.hash, 4);
 }
 
+TEST(the_refusal_of_a_fenced_machine)
+{
+    uint8_t bytes[1024];
+    struct zn_log_response response = {.operation = ZN_LOG_QUERY, .is_fenced = true};
+    assert_hex(bytes, zn_log_response_encode(&response, bytes), "0803d00101");
+    Zmqnet__Log__Response theirs = ZMQNET__LOG__RESPONSE__INIT;
+    theirs.operation = ZMQNET__LOG__OPERATION__QUERY;
+    theirs.fenced = true;
+    assert_true(
+        zn_log_response_decode(bytes, zmqnet__log__response__pack(&theirs, bytes), &response));
+    assert_true(response.is_fenced);
+}
+
 TEST(the_id_of_a_backup)
 {
     const struct zn_log_request ours = {.operation = ZN_LOG_BACKUP_CHUNK, .backup_id = 7};
@@ -217,7 +230,7 @@ TEST(a_response_with_every_field)
     theirs.reply_hash = 17;
     theirs.reply = BYTES("r");
     theirs.expired = true;
-    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 25);
+    assert_int_equal(zmqnet__log__response__descriptor.n_fields, 26);
 
     uint8_t bytes[256], again[256];
     struct zn_log_response decoded;
