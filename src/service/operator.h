@@ -10,7 +10,7 @@ const char *zn_operator_state_name(enum zmqnet_work_state state);
 bool zn_operator_parse_state(const char *name, enum zmqnet_work_state *state);
 
 /* `counts` has only the numbers of stored items, and is valid until the callback returns.
- * `is_missing` means that the release of the replica that has answered lacks the function. */
+ * `is_missing` means that the leader's release lacks the function. */
 typedef void zn_operator_on_row(const struct zmqnet_function_status *counts, bool is_missing,
                                 void *arg);
 

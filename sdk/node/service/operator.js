@@ -20,7 +20,7 @@ export const describeItem = ({ id, kind, call, body, state, due_us, failures, er
     error,
 });
 
-const describeRow = ({ late_us, is_missing, ...counts }) => ({
+const describeRow = ({ late_us, is_missing, is_tentative: _, ...counts }) => ({
     ...counts,
     lateUs: late_us,
     isMissing: is_missing,
@@ -65,7 +65,12 @@ export function makeOperator(query, command) {
     }
 
     return {
-        backlog: async () => (await query({ admin: "backlog" })).map(describeRow),
+        async backlog() {
+            let rows = await query({ admin: "backlog" });
+            /* While the releases differ, only the leader knows what it can run. */
+            if (rows[0]?.is_tentative) rows = await command({ admin: "backlog" }).catch(() => rows);
+            return rows.map(describeRow);
+        },
         async work(given) {
             const options = checkOptions(given, ["state", "call"], OPERATOR_RULES);
             const request = {

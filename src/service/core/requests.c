@@ -209,7 +209,7 @@ static bool find_item(struct request *r, struct zn_slice id, struct zn_item *ite
 
 /* ---- queries ---- */
 
-static json_t *describe_row(const struct zn_census_row *row)
+static json_t *describe_row(const struct zn_census_row *row, bool is_tentative)
 {
     json_t *json = json_object();
     set(&json, "kind", json_string(zn_work_kind_name(row->kind)));
@@ -222,16 +222,36 @@ static json_t *describe_row(const struct zn_census_row *row)
     set(&json, "suspended", number(row->counts.suspended));
     set(&json, "late_us", number(row->counts.late_us));
     set(&json, "is_missing", json_boolean(row->is_missing));
+    if (is_tentative)
+        set(&json, "is_tentative", json_true());
     return json;
 }
 
+/* Returns whether another member may run other functions than this replica. */
+static bool may_releases_differ(const struct request *r)
+{
+    const struct zn_writer *own = &r->work->release->announcement;
+    struct zn_core_manifest *manifest = malloc(sizeof *manifest);
+    if (!manifest)
+        return true;
+    zn_core_manifest_read(manifest, r->store);
+    bool differ = false;
+    for (uint32_t i = 0; i < manifest->members_n; i++)
+        differ |= !zn_slice_equals(manifest->members[i].announcement, zn_writer_slice(own));
+    free(manifest);
+    return differ;
+}
+
+/* Only the leader's release runs the work. So the rows of a query are tentative while the releases
+ * differ, and the caller then repeats the request as an append, which the leader executes. */
 static json_t *backlog(struct request *r)
 {
+    const bool is_tentative = !r->store->txn->may_write && may_releases_differ(r);
     struct zn_census census = {0};
     bool is_taken = zn_census_take(&census, r->store, r->work->release, r->work->now_us);
     json_t *rows = is_taken ? json_array() : NULL;
     for (uint32_t i = 0; i < census.n; i++)
-        append(&rows, describe_row(&census.rows[i]));
+        append(&rows, describe_row(&census.rows[i], is_tentative));
     zn_census_free(&census);
     return rows;
 }

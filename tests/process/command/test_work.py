@@ -93,6 +93,18 @@ def test_work_says_what_the_items_wait_for():
         assert "timers and tasks are paused at alpha, charlie\n" in log.tool("work").out
 
 
+def test_work_gives_the_same_answer_at_replicas_with_different_releases():
+    with Errands(3) as log:
+        log.run(periodic=1)
+        log.do(f"after later {HOUR_MS} tick")
+        log.run("alpha")
+
+        def answers():
+            return {"tick waits" in log.tool("work", "-n", name).out for name in log.names}
+
+        wait_until(lambda: len(answers()) == 1, 30, "all answer under one leader")
+
+
 def test_retry_and_discard_select_by_id_function_and_state():
     with Errands() as log:
         log.run()

@@ -4,6 +4,7 @@ docs/reference/service-protocol.md lists the requests to the core."""
 
 import asyncio
 import concurrent.futures
+import contextlib
 import dataclasses
 import datetime
 import json
@@ -108,7 +109,12 @@ class Operator:
     def backlog(self) -> list[dict[str, typing.Any]]:
         """Return a row for each function that has stored work. A row has the members kind, call,
         pending, due, running, failing, waiting, suspended, late_us and is_missing."""
-        return list(self._query({"admin": "backlog"}))
+        rows = list(self._query({"admin": "backlog"}))
+        # While the releases differ, only the leader knows what it can run. It executes commands.
+        if [row for row in rows if row.pop("is_tentative", False)]:
+            with contextlib.suppress(Error):
+                return list(self._command({"admin": "backlog"}))
+        return rows
 
     def work(
         self, state: State = "failing", *, call: str | None = None
