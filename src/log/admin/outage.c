@@ -7,6 +7,7 @@
 #include "base/names.h"
 #include "log/admin/releases.h"
 #include "mesh/peers/peers.h"
+#include "mesh/peers/placement.h"
 #include "mesh/wire/status_fields.h"
 
 /* The members of a new log join it a moment after each other, and look as if they had lost their
@@ -404,6 +405,28 @@ static void report_unavailable_shards(struct zn_findings *f, const struct zn_sur
     ZN_IF_LOST(f, RESTORE);
 }
 
+/* Returns whether full disks leave some shard without a majority that can store its entries. */
+static bool has_shard_without_room(const struct zn_survey_log *r)
+{
+    const zmqnet_peers *peers = r->survey->peers;
+    int lead[ZN_SHARDS_MAX] = {0}; /* of the shard's members that can store, over the others */
+    struct zn_bitmap on_full_disks = {0};
+    for (size_t i = 0; i < zmqnet_peers_count(peers); i++) {
+        const char *name = zn_survey_name(r->survey, i);
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        const struct zn_bitmap placed = zn_placement_shards_at(peers, r->log->name, name);
+        const bool can_store = own ? zn_can(own, ZMQNET_CAN_STORE) : zn_survey_is_ready(r, name);
+        if (own && !can_store)
+            zn_bitmap_add_all(&on_full_disks, &placed);
+        ZN_BITMAP_EACH (shard, &placed)
+            lead[shard] += can_store ? 1 : -1;
+    }
+    ZN_BITMAP_EACH (shard, &on_full_disks)
+        if (lead[shard] <= 0)
+            return true;
+    return false;
+}
+
 static bool check_shard_writes(struct zn_findings *f, const struct zn_survey_log *r,
                                const struct census *c)
 {
@@ -411,7 +434,7 @@ static bool check_shard_writes(struct zn_findings *f, const struct zn_survey_log
         report_not_set_up(f, r, c);
     else if (r->log->shards.unavailable_n > 0)
         report_unavailable_shards(f, r, c);
-    else if (c->full_n * 2 > c->voters_n)
+    else if (c->full_n + c->overflowed_n > 0 && has_shard_without_room(r))
         report_no_space(f);
     else
         return true;
