@@ -49,6 +49,12 @@ class Usage:
 
 
 @dataclass
+class Settings:
+    audit_rows: int
+    waiting_since: datetime | None  # no seat is granted for LEASE_SECONDS after this time
+
+
+@dataclass
 class Licences:
     licences: zmqnet.Table[str, Licence] = zmqnet.table()
     leases: zmqnet.Table[tuple[str, int], Lease] = zmqnet.table()
@@ -58,6 +64,7 @@ class Licences:
     audit_rows: int = 100_000  # the purge keeps this many
     log_id: int | None = None  # the log in which the leases were granted
     is_waiting: bool = False  # for the end of leases that a recovery may have lost
+    wait_began: datetime | None = None
 
     # ---- leases ----
 
@@ -105,8 +112,16 @@ class Licences:
         if self.log_id != zmqnet.context().log_id:
             self.log_id = zmqnet.context().log_id
             self.is_waiting = True
+            self.wait_began = zmqnet.context().time
             zmqnet.set_timer("resume", LEASE_SECONDS, Licences.resume)
         return self.is_waiting
+
+    @zmqnet.command
+    def notice_recovery(self) -> None:
+        """Starts the wait before anybody asks for a seat. Writes nothing in an unused installation,
+        whose machine can therefore still join another installation without a question."""
+        if self.log_id is not None:
+            self._must_wait()
 
     @zmqnet.command(internal=True)
     def resume(self) -> None:
@@ -137,6 +152,10 @@ class Licences:
     def usage(self) -> list[Usage]:
         licences = self.licences.items()
         return [Usage(name, licence.seats, self.leases.count(name)) for name, licence in licences]
+
+    @zmqnet.query
+    def settings(self) -> Settings:
+        return Settings(self.audit_rows, self.wait_began if self.is_waiting else None)
 
     # ---- the audit table ----
 

@@ -3,11 +3,14 @@
 
 import asyncio
 import logging
+import math
 import os
 import secrets
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
 from urllib.parse import unquote
@@ -15,9 +18,11 @@ from urllib.parse import unquote
 from fastapi import APIRouter, Body, Depends, FastAPI, Header, HTTPException, Request, Response
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import FileResponse, JSONResponse
+from pydantic import StringConstraints
 
 import zmqnet
-from licences import Event, Lease, Licences, Usage
+from licences import LEASE_SECONDS, Event, Lease, Licences, Rows, Seats, Usage
+from messages import BAD_FIELDS, explain
 
 # The password is not in the replicated data, because the page must work without a majority.
 PASSWORD = os.environ["LICENCE_PASSWORD"]
@@ -25,6 +30,7 @@ DATA = Path(os.environ.get("LICENCE_DATA", "licences.data"))
 BACKUPS = Path(os.environ.get("LICENCE_BACKUPS", "licences.backups"))
 
 BODY_BYTES_MAX = 8192
+SETTINGS_SECONDS = 2  # the health must not wait long for a query
 
 service: zmqnet.AsyncService[Licences]
 
@@ -41,6 +47,8 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
         records_bytes_max=int(os.environ.get("LICENCE_STORE_MIB", 0)) << 20,
         wait=False,  # the page is needed most while the service is not ready
     ) as service:
+        # Every recovery ends with a new leader, even one that your support has started.
+        service.while_leading(lambda _: service.call(Licences.notice_recovery))
         yield
 
 
@@ -54,7 +62,9 @@ def check_password(authorization: Annotated[str, Header()] = "") -> None:
 app = FastAPI(lifespan=lifespan, openapi_url=None)
 admin = APIRouter(prefix="/admin", dependencies=[Depends(check_password)])
 Text = Annotated[str, Body(embed=True, pattern=r"^[^\x00]*$")]
-Number = Annotated[int, Body(embed=True)]
+Product = Annotated[str, StringConstraints(strip_whitespace=True, min_length=1, max_length=200)]
+MachineName = Annotated[str, Body(pattern=r"^[A-Za-z0-9._-]{0,64}$")]
+Consent = Annotated[bool, Body()]
 
 
 @app.middleware("http")
@@ -70,19 +80,19 @@ async def limit_body(
 
 @app.exception_handler(RequestValidationError)
 async def refuse_input(request: Request, error: RequestValidationError) -> JSONResponse:
-    return JSONResponse({"detail": error.errors()[0]["msg"]}, 422)
+    field = error.errors()[0]["loc"][-1]
+    return JSONResponse({"detail": BAD_FIELDS.get(field, "The request is not valid.")}, 422)
 
 
 @app.exception_handler(zmqnet.Error)
 async def to_http(request: Request, error: zmqnet.Error) -> JSONResponse:
     if isinstance(error, zmqnet.Refused):
         return JSONResponse({"detail": error.text}, error.code)
-    detail = str(error)
-    if not request.url.path.startswith("/admin/"):
-        detail = "The server is not available. Try another machine."
-    elif "zmqnet" in detail:  # the remedy needs a tool that only your support has
-        logging.error("%s", error)
-        detail = "Contact support. The log of this machine has the details."
+    detail = "The server is not available. Try another machine."
+    if request.url.path.startswith("/admin/"):
+        detail = explain(request.url.path.removeprefix("/admin/"), error.name)
+        if request.method == "POST":
+            logging.error("%s: %s", request.url.path, error)  # for your support
     return JSONResponse({"detail": detail}, 504 if isinstance(error, zmqnet.Unknown) else 503)
 
 
@@ -119,7 +129,7 @@ async def usage() -> list[Usage]:
 
 
 @admin.post("/set-licence")
-async def set_licence(product: Text, seats: Number) -> None:
+async def set_licence(product: Annotated[Product, Body()], seats: Annotated[Seats, Body()]) -> None:
     await service.call(Licences.set_licence, product, seats)
 
 
@@ -134,17 +144,40 @@ async def events(before: int | None = None) -> list[Event]:
 
 
 @admin.post("/keep-events")
-async def keep_events(rows: Number) -> None:
+async def keep_events(rows: Annotated[Rows, Body(embed=True)]) -> None:
     await service.call(Licences.keep_events, rows)
 
 
 # ---- health and machines ----
 
 
+@dataclass
+class Overview(zmqnet.Health):
+    machine: str  # the machine that serves this page
+    # These are None while the data cannot be read.
+    wait_seconds: int | None = None  # for which seats are still refused
+    audit_rows: int | None = None
+
+
+def seconds_left(waiting_since: datetime | None) -> int:
+    """Only an estimate, because this machine's clock may differ from the log's time."""
+    if waiting_since is None:
+        return 0
+    left = LEASE_SECONDS - (datetime.now(UTC) - waiting_since).total_seconds()
+    return min(max(math.ceil(left), 1), LEASE_SECONDS)
+
+
 # A remedy is written for your support, and may name commands that the customer does not have.
 @admin.get("/health", response_model_exclude={"problems": {"__all__": {"remedy"}}})
-async def health() -> zmqnet.Health:
-    return await service.health()
+async def health() -> Overview:
+    report = await service.health()
+    overview = Overview(**vars(report), machine=await service.operator.machine_name())
+    if report.verdict != "unavailable":
+        with suppress(zmqnet.Error):
+            settings = await service.using(timeout=SETTINGS_SECONDS).call(Licences.settings)
+            overview.wait_seconds = seconds_left(settings.waiting_since)
+            overview.audit_rows = settings.audit_rows
+    return overview
 
 
 # Only the administrator can tell a new machine from one whose disk is missing.
@@ -159,8 +192,8 @@ async def invite() -> str:
 
 
 @admin.post("/join")
-async def join(token: Text, set_aside: Annotated[bool, Body()] = False) -> None:
-    await service.cluster.join(token.strip(), set_aside=set_aside)
+async def join(token: Text, name: MachineName = "", set_aside: Consent = False) -> None:
+    await service.cluster.join(token.strip(), name or None, set_aside=set_aside)
 
 
 @admin.post("/remove")
@@ -170,7 +203,7 @@ async def remove(name: Text) -> None:
 
 @admin.post("/meet")
 async def meet(addresses: Text) -> None:
-    await service.cluster.meet(*addresses.split())
+    await service.cluster.meet(*addresses.replace(",", " ").split())
 
 
 @admin.post("/reset-clock")
@@ -187,11 +220,35 @@ async def backups() -> list[zmqnet.BackupFile]:
     return [file for file in await service.operator.backups() if file.path.name.isprintable()]
 
 
-async def listed_backup(path: Text) -> Path:
+@admin.get("/damaged-backups")
+async def damaged_backups() -> list[datetime]:
+    """Returns the times of the files that backups() omits, because it cannot read them."""
+
+    async def readable() -> set[str]:
+        return {file.path.name for file in await service.operator.backups()}
+
+    def times_of_others(names: set[str]) -> dict[str, float]:
+        times = {}
+        for path in BACKUPS.glob("[!.]*.backup"):
+            with suppress(FileNotFoundError):  # the schedule has just deleted it
+                if path.name not in names:
+                    times[path.name] = path.stat().st_mtime
+        return times
+
+    times = await asyncio.to_thread(times_of_others, await readable())
+    damaged = times.keys() - await readable()  # a backup may have been written meanwhile
+    return sorted((datetime.fromtimestamp(times[name], UTC) for name in damaged), reverse=True)
+
+
+async def listed_backup(path: Text) -> zmqnet.BackupFile:
     """A request must not make the server read any other file."""
-    if Path(path) not in [backup.path for backup in await backups()]:
-        raise HTTPException(404, "There is no such backup on this machine.")
-    return Path(path)
+    for backup in await backups():
+        if backup.path == Path(path):
+            return backup
+    raise HTTPException(404, "There is no such backup on this machine.")
+
+
+Backup = Annotated[zmqnet.BackupFile, Depends(listed_backup)]
 
 
 @admin.post("/back-up")
@@ -201,24 +258,51 @@ async def back_up() -> None:
 
 
 @admin.post("/undelete")
-async def undelete(path: Annotated[Path, Depends(listed_backup)]) -> list[str]:
-    backup = await asyncio.to_thread(zmqnet.open_backup, Licences, path)
-    return await service.call(Licences.undelete, backup.call(Licences.usage))
+async def undelete(backup: Backup) -> list[str]:
+    earlier = await asyncio.to_thread(zmqnet.open_backup, Licences, backup.path)
+    return await service.call(Licences.undelete, earlier.call(Licences.usage))
+
+
+async def recover_from(path: Path | None, set_aside: bool = False) -> zmqnet.Recovery:
+    recovery = await service.cluster.recover(path, set_aside=set_aside)
+    # The leader's job does the same, but the page may ask for the health before that job has run.
+    with suppress(zmqnet.Error):
+        await service.call(Licences.notice_recovery)
+    return recovery
 
 
 @admin.post("/restore")
-async def restore(path: Annotated[Path, Depends(listed_backup)]) -> zmqnet.Recovery:
-    return await service.cluster.recover(path)
+async def restore(backup: Backup, accept_foreign: Consent = False) -> zmqnet.Recovery:
+    if backup.is_foreign and not accept_foreign:
+        raise HTTPException(409, explain("restore", "EHASDATA"))
+    return await recover_from(backup.path, set_aside=accept_foreign)
 
 
 @admin.post("/recover")
 async def recover() -> zmqnet.Recovery:
-    return await service.cluster.recover()
+    return await recover_from(None)
+
+
+# ---- the page. A browser must not keep the script of an earlier release. ----
+
+
+def page_file(name: str) -> FileResponse:
+    return FileResponse(Path(__file__).with_name(name), headers={"Cache-Control": "no-cache"})
 
 
 @app.get("/")
 async def page() -> FileResponse:
-    return FileResponse(Path(__file__).with_name("admin.html"))
+    return page_file("admin.html")
+
+
+@app.get("/admin.css")
+async def style() -> FileResponse:
+    return page_file("admin.css")
+
+
+@app.get("/admin.js")
+async def script() -> FileResponse:
+    return page_file("admin.js")
 
 
 app.include_router(admin)

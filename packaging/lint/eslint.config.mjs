@@ -5,12 +5,12 @@ import { defineConfig } from "eslint/config";
 import globals from "globals";
 import typescript from "typescript-eslint";
 
-const PAGE = "src/tools/http/page.js"; // runs in a browser
+const IN_BROWSER = ["src/tools/http/page.js", "examples/appliance/admin.js"];
 
 export default defineConfig(
     js.configs.recommended,
-    { ignores: [PAGE], languageOptions: { globals: globals.nodeBuiltin } },
-    { files: [PAGE], languageOptions: { globals: globals.browser } },
+    { ignores: IN_BROWSER, languageOptions: { globals: globals.nodeBuiltin } },
+    { files: IN_BROWSER, languageOptions: { globals: globals.browser } },
     { files: ["**/*.cjs"], languageOptions: { globals: globals.node } },
     { files: ["**/*.{ts,mts,cts}"], extends: [typescript.configs.recommended] },
 );

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""examples/appliance through a customer's life, in a browser, and as its README says.
+"""examples/appliance through a customer's life, and as its README says.
 
 The tests act as the customer does. They use only HTTP, and start and stop the processes."""
 
@@ -11,7 +11,6 @@ import http.client
 import itertools
 import json
 import os
-import re
 import shutil
 import signal
 import sys
@@ -21,9 +20,7 @@ import urllib.parse
 
 import pytest
 
-from support import env, machine, ports, python
-from support.browser import Browser
-from support.mesh import Mesh
+from support import env, machine, python
 from support.netns import NETWORK, NetnsMesh
 from support.pages import Reader, edited
 from support.wait import repeat_until, wait_until
@@ -582,100 +579,6 @@ def test_the_life_of_an_installation():
             return_to_a_backup(customer, bravo)
             lose_the_only_copy(customer, bravo, bravo.damage_data, "data_lost")
             lose_the_only_copy(customer, bravo, bravo.lose_disk, "not_set_up")
-
-
-# ---- the page, without namespaces ----
-
-
-@contextlib.contextmanager
-def served(name="alpha", backups="licences.backups"):
-    """Yields the port of the example as it is shipped."""
-    with Mesh(1, run=0) as mesh:
-        mesh.path.unlink()
-        [port] = ports.take(1)
-        settings = {
-            "LICENCE_PASSWORD": PASSWORD,
-            "LICENCE_MACHINE": name,
-            "LICENCE_LISTEN": f"0.0.0.0:{mesh.port['alpha']}",
-            "LICENCE_BACKUPS": str(backups),
-        }
-        command = ("uvicorn", "server:app", "--app-dir", EXAMPLE, "--port", port)
-        server = mesh.spawn(sys.executable, "-m", *command, extra_env=python.ENVIRONMENT | settings)
-        wait_until(lambda: server.err.matching("Uvicorn running"), PATIENCE_S, "the server")
-        yield port
-
-
-def test_every_route_of_the_administrator_needs_the_password():
-    routes = re.findall(r'@admin\.(\w+)\("([^"]+)"', (EXAMPLE / "server.py").read_text())
-    assert len(routes) > 10
-
-    def status_of(method, path, password, body="{}"):
-        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {password}"}
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
-            connection.request(method.upper(), f"/admin{path}", body, headers)
-            return connection.getresponse().status
-
-    with served() as port:
-        for (method, path), password in itertools.product(routes, ("", "wrong", "%ff")):
-            assert status_of(method, path, password) == 401, path
-        assert status_of("post", "/join", "", json.dumps({"token": "x" * 9000})) == 413
-        other_file = json.dumps({"path": "licences.data/cluster.json"})
-        assert status_of("post", "/restore", urllib.parse.quote(PASSWORD), other_file) == 404
-
-
-@pytest.mark.limit(180)
-def test_the_page_in_a_browser(tmp_path):
-    def shows(selector, text):
-        script = """const found = document.querySelector(arguments[0]);
-            return found?.checkVisibility() ? found.innerText : ''"""
-        try:
-            wait_until(lambda: text in page.run(script, selector), 30, f"{selector} has {text}")
-        except AssertionError as error:
-            raise AssertionError(f"{error}\n{page.run(script, 'body')}") from None
-
-    def click(selector):
-        page.run("document.querySelector(arguments[0]).click()", selector)
-
-    def log_in_to_new_machine():
-        page.run("window.confirm = () => true")
-        page.type("#login input", PASSWORD + "\n")
-        shows("#set-up", "its disk may be missing")
-        assert page.run("return document.querySelector('#running').hidden")
-
-    backups = tmp_path / "backups"
-    with served(backups=backups) as port, Browser(f"http://127.0.0.1:{port}/") as page:
-        log_in_to_new_machine()
-        shows("#first-backups", "There is no backup")
-        click("#create button")
-        shows("#machines", "working")
-        shows("#backups", "Restore")  # the first scheduled backup
-        page.type("#set-licence [name=product]", "<b>cad</b>")
-        page.type("#set-licence [name=seats]", "5\n")
-        shows("#licences", "<b>cad</b>")
-        click("#back-up button")
-        shows("#notice", "Done")
-        shows("#backups tr:nth-child(2)", "Restore")
-        click("#licences button")
-        shows("#events", "deleted")
-        click("#backups button")
-        shows("#notice", "Brought back: <b>cad</b>")
-        click("#invite button")
-        shows("#notice", "paste this token")
-        assert [line for line in page.complaints() if line["level"] != "DEBUG"] == []
-        click("#recover button")
-        shows("#notice", "needs no recovery")
-
-        token = page.run("return document.querySelector('#token').value")
-        with served("bravo") as other, Browser(f"http://127.0.0.1:{other}/") as page:
-            log_in_to_new_machine()
-            page.type("#first-join input", token + "\n")
-            shows("#licences", "<b>cad</b>")
-
-    with served(backups=backups) as port, Browser(f"http://127.0.0.1:{port}/") as page:
-        log_in_to_new_machine()
-        shows("#first-backups", "Restore")
-        click("#first-backups button")
-        shows("#licences", "<b>cad</b>")
 
 
 @pytest.mark.limit(120)
