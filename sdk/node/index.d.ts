@@ -649,6 +649,10 @@ export interface Status {
      * code and the details, or 0 and "". */
     clusterProblemCode: number;
     clusterProblem: string;
+    /** The cause of that problem, such as "removed", or "fit". */
+    clusterCondition: string;
+    /** How long that has lasted. */
+    clusterConditionS: number;
 }
 
 /** One problem of an installation. Act on `code`, because the wording may change. */

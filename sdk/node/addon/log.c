@@ -349,12 +349,13 @@ napi_value addon_set_problem(napi_env env, napi_callback_info info)
     struct js_arguments arguments = js_arguments(env, info);
     struct handle *handle = handle_of(env, arguments.at[0]);
     char text[PATH_MAX];
-    /* In the order of PROBLEM_* in service/replica.js. */
-    static const enum zn_condition_cause causes[] = {ZN_CONDITION_PROGRAM, ZN_CONDITION_IMPORTING,
-                                                     ZN_CONDITION_QUERY_SUSPENDED};
-    const uint32_t kind = js_to_uint32(env, arguments.at[3]);
-    if (handle && kind < sizeof causes / sizeof *causes)
-        zn_log_set_problem(handle_find_log(handle, arguments.at[1]), causes[kind],
+    const uint32_t kind = js_to_uint32(env, arguments.at[3]); /* PROBLEM_* in service/replica.js */
+    if (handle && kind == 0)
+        zmqnet_raft_set_problem(handle_find_log(handle, arguments.at[1]),
+                                js_to_text(env, arguments.at[2], text));
+    else if (handle)
+        zn_log_set_problem(handle_find_log(handle, arguments.at[1]),
+                           kind == 1 ? ZN_CONDITION_IMPORTING : ZN_CONDITION_QUERY_SUSPENDED,
                            js_to_text(env, arguments.at[2], text));
     return NULL;
 }

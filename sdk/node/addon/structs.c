@@ -446,6 +446,9 @@ napi_value js_status(napi_env env, const zmqnet_status *status)
     js_set(env, o, "stepsAgeUs", js_count(env, status->steps_age_us));
     js_set(env, o, "clusterProblemCode", js_count(env, status->cluster_problem_code));
     js_set(env, o, "clusterProblem", js_text(env, status->cluster_problem));
+    js_set(env, o, "clusterCondition",
+           js_text(env, zmqnet_condition_name(status->cluster_condition)));
+    js_set(env, o, "clusterConditionS", js_count(env, status->cluster_condition_s));
     return o;
 }
 

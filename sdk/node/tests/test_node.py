@@ -32,6 +32,8 @@ CALLS = {
     "health_problem": "Problem",
     "verdict_name": "verdict",
     "problem_name": "code",
+    "action_name": "action",
+    "condition_name": "condition",
     "outcome_name": "Outcome",
     "role_name": "Role",
     "right_name": "may",
@@ -97,7 +99,6 @@ CALLS = {
     "peers_shards": "shards",
     "shard_of": "shardOf",
     "backup_open": "openBackup",
-    "backup_list": "backups",
     "backup_list_with": "backups",
     "node_name": "name",
     "cluster_open": "Cluster",
@@ -148,6 +149,7 @@ RENAMED = {
     "cluster_options.on_end": "error",
 }
 LEFT_OUT = {
+    "the addon calls the longer form": ["backup_list"],
     "a backup can always be aborted": ["raft_backup"],
     "the addon uses the form that takes options": ["cluster_recover"],
     "the addon uses the internal form, which also takes the path of a key": ["reload_file"],

@@ -286,6 +286,8 @@ PyObject *py_status(const zmqnet_status *from)
     uint32_t code = from->cluster_problem_code;
     PUT("cluster_problem_code", py_text(code != 0 ? zmqnet_problem_name(code) : NULL));
     MEMBER(cluster_problem);
+    PUT("cluster_condition", py_text(zmqnet_condition_name(from->cluster_condition)));
+    MEMBER(cluster_condition_s);
     return fields;
 }
 

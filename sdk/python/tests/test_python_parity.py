@@ -144,6 +144,8 @@ COUNTERPARTS = {
     "Health.members": "health_member",
     "Health.problems": "health_problem",
     "Problem.code": "problem_name",
+    "Problem.action": "action_name",
+    "LogStatus.condition": "condition_name",
     "Status.peers": "status_peer",
     "Status.counters": "status_counter",
     "Status.heard": "status_heard",

@@ -359,6 +359,8 @@ class Status:
     # What a machine of a managed cluster reports about its membership: a Problem.code, or ""
     cluster_problem_code: str
     cluster_problem: str  # the details of that problem
+    cluster_condition: str  # its cause, such as "removed", or "fit"
+    cluster_condition_s: int  # how long that has lasted
 
 
 @dataclasses.dataclass

@@ -80,7 +80,7 @@ def test_full_keys_refuse_only_new_keys_until_an_operator_shortens_them(mesh, dr
 
     first = [pay(number) for number in range(7)]
     problem = mesh.reports("keys_full", remedy="zmqnet shorten-keys")
-    assert "% of the room" in problem["text"] and "kept for 24h" in problem["remedy"]
+    assert "% full" in problem["text"] and "kept for 24h" in problem["remedy"]
     with pytest.raises(CallError, match=r"was not run.*Try again later") as raised:
         for number in range(7, 15):
             first.append(pay(number))

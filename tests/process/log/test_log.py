@@ -279,7 +279,9 @@ def test_a_replica_is_ready_only_while_the_log_has_a_leader():
         assert web.get("alpha", "/readyz").code == 200
         log.lose("bravo")
         wait_until(
-            lambda: "no leader" in web.get("alpha", "/readyz").text, 20, "alpha is not ready alone"
+            lambda: "no contact with the leading machine" in web.get("alpha", "/readyz").text,
+            20,
+            "alpha is not ready alone",
         )
         log.reports("machine_down", "charlie", "start charlie", needs_person=True)
 
