@@ -290,11 +290,16 @@ def test_a_dead_machine_is_replaced_under_its_name():
         assert cluster.texts("charlie") == ["one", "two"]
 
 
-def test_a_removal_that_leaves_no_majority_is_refused_and_names_recover():
+def test_a_removal_that_leaves_no_majority_is_refused_and_names_the_way_out():
     with Cluster() as cluster:
         cluster.form()
         cluster.kill("charlie")
-        assert "`recover`" in cluster.fails("remove", "bravo")
+        wait_until(
+            lambda: "charlie. Start them. If they are lost for good, remove them first"
+            in cluster.fails("remove", "bravo"),
+            60,
+            "only charlie is missing",
+        )
         cluster.append("one")
         cluster.operate("remove", "charlie")
         cluster.kill("bravo")

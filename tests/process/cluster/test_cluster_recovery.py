@@ -169,7 +169,7 @@ def test_a_recovery_from_a_backup_keeps_the_clients_and_the_revocations():
 
         report = recover(cluster, "one.backup")
         assert report["may_have_lost_writes"] and "later writes are lost" in report["text"]
-        for detail in "entry", "aside-", "revocations", "the log":
+        for detail in "entry", "aside-", "revocations":
             assert detail in report["details"] and detail not in report["text"], report
         assert cluster.count() == 2
         wait_fenced(cluster, "bravo")

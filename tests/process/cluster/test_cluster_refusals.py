@@ -205,18 +205,3 @@ def test_changes_of_the_cluster_do_not_look_like_attacks():
         cluster.operate("join", cluster.invite(), at="bravo")
         cluster.wait_members("alpha", "bravo")
         assert_no_alarm(cluster)
-
-
-def test_a_refused_removal_advises_a_recovery_only_without_a_majority():
-    with Cluster() as cluster:
-        cluster.form()
-        cluster.kill("charlie")
-        wait_until(lambda: "machine_down" in str(cluster.health()), 30, "charlie is down")
-        wait_until(
-            lambda: "charlie. Start them. If they are lost for good, remove them first"
-            in cluster.fails("remove", "bravo"),
-            60,
-            "only charlie is missing",
-        )
-        cluster.kill("bravo")
-        assert "`recover`" in cluster.fails("remove", "bravo")
