@@ -16,6 +16,7 @@ constexpr uint32_t WRITE_MS = 5000;
 constexpr uint64_t NOTICED_US = 5 * ZN_SECOND; /* the aftermath of SIM_CLAUSE_VERDICT */
 constexpr uint64_t POLL_US = 2 * ZN_SECOND;
 constexpr uint64_t UPGRADE_POLL_US = 40 * ZN_SECOND;
+constexpr uint64_t LARGE_DISK_BYTES = UINT64_C(1) << 30;
 constexpr unsigned ACTIONS_MAX = 3 * SIM_REPLICAS_MAX; /* more would mean that they go in circles */
 
 static uint64_t noticed_us; /* by then, a report must show the last damage or action */
@@ -187,9 +188,11 @@ static bool free_space(struct sim_machine *machine)
         machine->on_fault_effect(machine);
         return true;
     }
-    if (machine->hardware.disk_fills)
-        machine->hardware.disk_bytes *= 2;
-    return machine->hardware.disk_fills;
+    const bool is_small =
+        machine->hardware.disk_fills && machine->hardware.disk_bytes < LARGE_DISK_BYTES;
+    if (is_small)
+        machine->hardware.disk_bytes = LARGE_DISK_BYTES;
+    return is_small;
 }
 
 static bool create_directory(struct sim_host *host)
