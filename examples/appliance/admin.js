@@ -150,8 +150,13 @@ const remove = (/** @type {string} */ name) => post("remove", { name }, `Remove 
 const recover = () => post("recover", {}, `The latest changes may be lost. ${ALONE}`);
 const resetClock = () => post("reset-clock");
 
+/** @type {string[]} */
+let machinesBeforeToken = [];
+
 async function invite() {
+    const { members } = await ask("health"); // the page may not have heard of the last join yet
     const value = await ask("invite", {});
+    machinesBeforeToken = Object.keys(members);
     Object.assign(token, { value, hidden: false });
     token.focus();
     token.select();
@@ -255,9 +260,6 @@ function headline({ verdict, summary, may_fail, wait_seconds }) {
     return [verdict, may_fail ? summary + spare : summary];
 }
 
-/** @type {string[]} */
-let knownMachines = [];
-
 /** @param {Health} health */
 function showHealth(health) {
     const { verdict, problems, members, machine, audit_rows } = health;
@@ -281,8 +283,7 @@ function showHealth(health) {
     );
 
     const names = Object.keys(members);
-    if (names.some((name) => !knownMachines.includes(name))) forgetToken(); // it has been used
-    knownMachines = names;
+    if (names.some((name) => !machinesBeforeToken.includes(name))) forgetToken(); // it has been used
     fill(
         "machines",
         Object.entries(members).map(([name, { is_up, is_ready }]) => [

@@ -31,7 +31,8 @@ OF_ROUTE = {
         "ESTATE": "This machine cannot join now. If it still belongs to an installation with "
         "other machines, remove it there first.",
         "ECONFIG": "That installation already has a machine of this name, or runs another version. "
-        "Enter a new name for this machine, or install the same version.",
+        "If this machine has lost its data, first remove it at another machine. Otherwise enter a "
+        "new name for this machine, or install the same version.",
         "EHASDATA": "This machine already has data. To join anyway, tick “Set this machine's "
         "licences aside”.",
     },

@@ -57,7 +57,9 @@ static const char *const remedies[] = {
 };
 
 /* A managed cluster has no peers file to correct, and no key to install. */
-#define MOVED "if %s has a new address, pass that address to `zmqnet cluster meet`"
+#define MOVED                                                                                      \
+    "if %s has lost its data, remove it with `zmqnet cluster remove`, and join it again with a "   \
+    "new token. If it only has a new address, pass that address to `zmqnet cluster meet`"
 #define MISSED_CHANGE                                                                              \
     "wait until %s has heard of the latest change of the cluster. If its address has changed, "    \
     "pass the new address to `zmqnet cluster meet`"

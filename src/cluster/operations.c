@@ -78,7 +78,9 @@ static enum zn_edit_verdict explain_silence(struct call *call, const struct zn_e
     if (error == EPROTO) {
         zn_error_set_for_path(call->diag, ZMQNET_ECONFIG, call->dir,
                               ": this replica uses a peers file, so it is not part of a managed "
-                              "cluster. Edit that file instead");
+                              "cluster. To change the replicas, edit that file. To continue after "
+                              "the loss of a majority, restore a backup, such as one from `zmqnet "
+                              "backup --survivors FILE`");
         return ZN_VERDICT_REFUSED;
     }
     if (was_sent && call->diag->code == ZMQNET_EUNKNOWN && error == ETIMEDOUT)

@@ -89,7 +89,8 @@ static void drop_other_machines(struct zn_recovery *r)
         stpcpy(dropped->name, machine->name);
         stpcpy(dropped->address, machine->address);
         memcpy(dropped->key, machine->keys.bytes[0], ZN_KEY_BYTES);
-        zn_names_add(names, machine->name);
+        const size_t used = strlen(names);
+        snprintf(names + used, sizeof names - used, "%s%s", used > 0 ? ", " : "", machine->name);
         r->report.dropped_n++;
     }
     uint64_t others = ~zn_machine_bit((size_t)(self - document->machines));

@@ -294,6 +294,7 @@ static size_t examine_log(struct zn_findings *f, const struct zn_survey_log *r)
 {
     bool is_sharded = r->log->shards.count > 0;
     f->log = r->log->name;
+    f->lacks_release = false;
     describe_members(f, r);
     ZN_SURVEY_EACH (r, name, own)
         zn_replicas_examine(f, r, name, own);

@@ -198,8 +198,9 @@ void zn_findings_advise_replacing(struct zn_findings *findings, const char *when
 {
     if (findings->is_managed)
         ZN_ADVISE(findings,
-                  "%s, run `zmqnet cluster remove %s` at another machine, and join a machine in "
-                  "its place with a new token from `zmqnet cluster invite`.",
+                  "%s, run `zmqnet cluster remove %s --data DIR` at another machine, and join a "
+                  "machine in "
+                  "its place with a new token from `zmqnet cluster invite --data DIR`.",
                   when, name);
     else
         ZN_ADVISE(findings,
@@ -211,7 +212,8 @@ void zn_findings_advise_replacing(struct zn_findings *findings, const char *when
 void zn_findings_advise_recovering(struct zn_findings *findings, const char *when)
 {
     if (findings->is_managed)
-        ZN_ADVISE(findings, "%s, run this at a remaining machine: zmqnet cluster recover", when);
+        ZN_ADVISE(findings,
+                  "%s, run this at a remaining machine: zmqnet cluster recover --data DIR", when);
     else
         ZN_ADVISE(findings,
                   "%s, restore a backup at all replicas. To save the remaining data as such a "

@@ -26,8 +26,9 @@ struct zn_findings {
     const char *log;         /* the log that new problems belong to, or "" */
     struct zn_finding draft; /* the last problem, whose remedy may still grow; code 0: none */
     bool lacks_memory;
-    bool has_no_log; /* no replica that has answered has a log, so nothing is written */
-    bool is_managed; /* the remedies are those for a managed cluster */
+    bool lacks_release; /* no member of `log` has a release that executes */
+    bool has_no_log;    /* no replica that has answered has a log, so nothing is written */
+    bool is_managed;    /* the remedies are those for a managed cluster */
 
     struct zn_member_row {
         struct zmqnet_member member; /* points to `name` */

@@ -89,11 +89,16 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     const bool runs = zn_survey_is_reached(survey, name);
     bool needs_person = silence.longest_us >= ZN_HEALTH_PATIENCE_S * ZN_SECOND ||
                         f->health.verdict == ZMQNET_VERDICT_UNAVAILABLE;
+    /* A replacement needs a majority. Without one, the first problem says what to do. */
+    const bool may_replace = !runs && f->health.verdict != ZMQNET_VERDICT_UNAVAILABLE;
+    enum zmqnet_action action =
+        action_for(f, cause, runs ? ZMQNET_ACTION_REPAIR_NETWORK : ZMQNET_ACTION_START);
     const char *state = "is down, or cannot be reached";
-    if (action_for(f, cause, ZMQNET_ACTION_START) == ZMQNET_ACTION_MEET &&
-        is_other_machine(cause)) {
+    if (action == ZMQNET_ACTION_MEET && is_other_machine(cause)) {
         state = "has lost its data, or another machine has taken its address";
-        needs_person = true;
+        /* A machine that had only moved would have told the majority its new address by now. */
+        if (may_replace)
+            action = ZMQNET_ACTION_REPLACE;
     } else if (zn_cause_is_security(cause)) {
         state = "refuses the connection for security reasons";
         needs_person = true;
@@ -102,14 +107,10 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     } else if (cause == ZMQNET_CAUSE_REFUSED || cause == ZMQNET_CAUSE_LEFT) {
         state = "is down";
     }
-    const enum zmqnet_action action =
-        action_for(f, cause, runs ? ZMQNET_ACTION_REPAIR_NETWORK : ZMQNET_ACTION_START);
-    /* A replacement needs a majority. Without one, the first problem says what to do. */
-    const bool may_replace = !runs && f->health.verdict != ZMQNET_VERDICT_UNAVAILABLE;
     zn_findings_add(f, ZMQNET_PROBLEM_MACHINE_DOWN, action, name, needs_person, "%s %s.", name,
                     state);
     advise_on_cause(f, name, silence.endpoint, cause);
-    if (!may_replace)
+    if (!may_replace || action == ZMQNET_ACTION_REPLACE)
         return;
     if (f->is_managed || (replica->role != ZMQNET_ROLE_NONE && !f->has_no_log))
         zn_findings_advise_replacing(f, "If it has lost its data, or is lost for good", name);
@@ -190,7 +191,7 @@ static void examine_mesh(struct zn_findings *f, const struct zn_survey *survey)
                      "%s may accept keys that should no longer be valid.", answer->name);
             ZN_ADVISE(f, "%s.", why);
         }
-        if (answer->status)
+        if (answer->status && zmqnet_peers_find(survey->peers, answer->name) >= 0)
             examine_links(f, survey, answer->name, answer->status);
         if (answer->status && !f->is_managed)
             examine_peers_file(f, survey, answer->name, answer->status);

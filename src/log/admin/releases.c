@@ -32,6 +32,7 @@ static void report_migration(struct zn_findings *f, const char *name,
 
 static void report_no_release(struct zn_findings *f, const struct zn_survey_log *r, bool has_failed)
 {
+    f->lacks_release = true;
     if (has_failed) {
         ZN_FOUND(f, NO_RELEASE, FIX_CAUSES, "", true,
                  "Writes have stopped, because the data could not be upgraded, and no machine runs "
@@ -51,10 +52,11 @@ static void report_no_release(struct zn_findings *f, const struct zn_survey_log 
     else
         ZN_ADVISE(f, "Start a release that has the migrations at any member.");
     ZN_ADVISE(f,
-              "If such a member is down, start it. To undo a migration instead, restore the "
-              "backup in `upgrades` of the member that has migrated%s",
+              "If such a member is down, start it. To undo a migration instead, and lose the "
+              "writes since then, first start the previous release at the member that has "
+              "migrated, because the new release would migrate again. Then restore the backup in "
+              "its `upgrades`%s",
               f->is_managed ? ": zmqnet cluster recover DIR/upgrades --data DIR" : ".");
-    ZN_IF_LOST(f, RESTORE);
 }
 
 static void report_import(struct zn_findings *f)
@@ -120,6 +122,17 @@ static uint32_t upgrade_age_s(const struct zn_survey_log *r, const char *outdate
     return age_us / ZN_SECOND < UINT32_MAX ? (uint32_t)(age_us / ZN_SECOND) : UINT32_MAX;
 }
 
+static void advise_on_restart(struct zn_findings *f)
+{
+    for (size_t i = 0; i < f->health.members_n && !f->lacks_release; i++) {
+        if (f->rows[i].member.is_up || !zn_survey_is_voter(f->rows[i].member.role))
+            continue;
+        ZN_ADVISE(f, "First start or replace %s, because the restart may otherwise stop writes.",
+                  f->rows[i].name);
+        return;
+    }
+}
+
 static void examine_release(struct zn_findings *f, const struct zn_survey_log *r, const char *name,
                             const struct zmqnet_raft_status *own)
 {
@@ -129,13 +142,14 @@ static void examine_release(struct zn_findings *f, const struct zn_survey_log *r
     if (cause == ZN_CONDITION_NONE || cause == ZN_CONDITION_MIGRATING)
         return;
     if (cause == ZN_CONDITION_OUTDATED) {
-        const uint32_t age_s = upgrade_age_s(r, name);
+        const uint32_t age_s = f->lacks_release ? ZN_UPGRADE_PATIENCE_S : upgrade_age_s(r, name);
         zn_findings_add_cause(f, cause, name, own->condition_s > age_s ? own->condition_s : age_s);
         ZN_ADVISE(f,
                   "The data has version %" PRIu32 ", but the release at %s runs on version %" PRIu32
                   ". The replica stores the data and votes, but cannot take over the writes. "
                   "Install the new release there.",
                   own->data_version, name, own->release_version);
+        advise_on_restart(f);
         return;
     }
     zn_findings_add_cause(f, cause, name, own->condition_s);
@@ -171,6 +185,7 @@ static void examine_versions(struct zn_findings *f, const struct zn_survey_log *
                   "Version %" PRIu32 " of %s is in effect. The next version requires an upgrade of "
                   "%s.",
                   oldest->version, zn_program_text(oldest->program), name);
+        advise_on_restart(f);
     }
 }
 

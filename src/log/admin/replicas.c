@@ -198,7 +198,7 @@ static uint32_t duration_of(const struct zmqnet_raft_status *own, enum zn_condit
 static void examine_upkeep(struct zn_findings *f, const char *name,
                            const struct zmqnet_raft_status *own)
 {
-    if (own->snapshot_failures > 0) {
+    if (own->snapshot_failures > 0 && !(own->condition & ZN_BECAUSE(DIRECTORY_REMOVED))) {
         ZN_FOUND(f, SNAPSHOTS_FAIL, INSPECT, name, true,
                  "%s cannot compact its data, so its disk is filling up.", name);
         ZN_ADVISE(f, "Snapshots fail (%" PRIu32 " in a row)%s, because", own->snapshot_failures,
@@ -257,7 +257,8 @@ void zn_replicas_examine_progress(struct zn_findings *f, const struct zn_survey_
     if (cause == ZN_CONDITION_NONE ? member.role == ZMQNET_ROLE_LEARNER
                                    : cause == ZN_CONDITION_NOT_SET_UP)
         cause = ZN_CONDITION_REJOINING;
-    if (cause == ZN_CONDITION_NONE || zn_condition_has_fault(own))
+    const bool is_removed = zmqnet_peers_find(r->survey->peers, name) < 0; /* which is reported */
+    if (cause == ZN_CONDITION_NONE || zn_condition_has_fault(own) || is_removed)
         return;
     const struct zn_condition_row *row = zn_condition_row(cause);
     if (row->code == ZMQNET_PROBLEM_CATCHING_UP) {

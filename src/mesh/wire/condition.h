@@ -79,12 +79,10 @@ static_assert(ZN_CONDITION_NONE < 64);
 #define ZN_BECAUSE(name) (UINT64_C(1) << ZN_CONDITION_##name)
 
 /* Runs the body for each cause of a set, beginning with the main cause. */
-/* NOLINTBEGIN(bugprone-macro-parentheses): `cause` is the name of a variable. */
 #define ZN_EACH_CAUSE(cause, set)                                                                  \
     for (uint64_t rest_ = (set) & (ZN_BECAUSE(NONE) - 1); rest_ != 0; rest_ &= rest_ - 1)          \
-        for (auto cause = zn_condition_main_cause(rest_); cause != ZN_CONDITION_NONE;              \
-             cause = ZN_CONDITION_NONE)
-/* NOLINTEND(bugprone-macro-parentheses) */
+        for (enum zn_condition_cause(cause) = zn_condition_main_cause(rest_);                      \
+             (cause) != ZN_CONDITION_NONE; (cause) = ZN_CONDITION_NONE)
 
 constexpr uint32_t ZN_CAN_ALL =
     ZMQNET_CAN_VOTE | ZMQNET_CAN_STORE | ZMQNET_CAN_APPLY | ZMQNET_CAN_EXECUTE | ZMQNET_CAN_SERVE;

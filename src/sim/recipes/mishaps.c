@@ -42,7 +42,7 @@ static bool is_possible(enum sim_mishap mishap, const struct sim_host *host)
     case SIM_MISHAP_CLOSED_LOG:
         return logs_n > 1 && !sim_is_sharded() && is_member && members_n >= 2;
     case SIM_MISHAP_FULL_DISK:
-    case SIM_MISHAP_FULL_MAJORITY: return logs_n > 0 && is_member;
+    case SIM_MISHAP_FULL_MAJORITY:
     case SIM_MISHAP_DELETED: return logs_n > 0 && is_member;
     case SIM_MISHAP_CUT_OFF: return voters_n >= 3;
     case SIM_MISHAP_STALE_FILE: return !is_managed && sim_spare_machine() != nullptr;

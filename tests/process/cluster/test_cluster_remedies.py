@@ -26,11 +26,10 @@ def test_a_machine_that_returns_empty_is_removed_and_joins_again():
             "machine_down", "alpha", "another key", True, source=cluster.health_at("bravo")
         )
         assert "peers file" not in problem["remedy"]
-
-        problem = cluster.reports(
-            "machine_down", "alpha", "cluster remove alpha", source=cluster.health_at("bravo")
-        )
-        assert (problem["action"], problem["fallback"]) == ("meet", "replace")
+        assert "cluster remove" in problem["remedy"]
+        wait_until(lambda: cluster.health("bravo")["verdict"] == "degraded", 60, "writes work")
+        problem = cluster.reports("machine_down", "alpha", source=cluster.health_at("bravo"))
+        assert problem["action"] == "replace"
         cluster.operate("remove", "alpha", at="bravo")
         cluster.operate("join", cluster.invite(at="bravo"), at="alpha")
         wait_healthy(cluster, "bravo")
@@ -58,3 +57,12 @@ def test_a_recovery_ends_the_wait_for_the_only_member_with_the_latest_data():
         cluster.operate("recover", at="bravo")
         cluster.append("third", at="bravo")
         wait_healthy(cluster, "bravo")
+
+
+def test_a_wait_for_the_log_of_a_fenced_machine_ends_at_once():
+    with Cluster() as cluster:
+        cluster.form()
+        cluster.operate("remove", "charlie")
+        cluster.reports("fenced", "charlie", source=cluster.health_at("charlie"))
+        done = cluster.at("charlie", "wait", "--log", "-t", "1h")
+        assert done.code == 4 and "charlie has been removed" in done.err, done

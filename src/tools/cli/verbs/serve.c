@@ -571,7 +571,7 @@ static uint64_t poll_readiness(struct server *s)
     zmqnet_raft_status_get(s->raft, &log, sizeof log);
     uint64_t causes = log.condition & (ZN_BECAUSE(CONFLICT) | ZN_BECAUSE(NOT_SET_UP));
     if (state == ZMQNET_CLUSTER_FENCED)
-        causes = ZN_BECAUSE(REMOVED);
+        causes = ZN_BECAUSE(SUSPENDED); /* it was removed, or a recovery has dropped it */
     else if (state == ZMQNET_CLUSTER_NOT_SET_UP)
         causes = ZN_BECAUSE(NOT_SET_UP);
     notify_of_causes(s, causes);

@@ -229,6 +229,17 @@ static bool has_list_changed(const struct zn_views *v)
     return has_changed;
 }
 
+/* Only a person can end that state. A fenced machine lists only itself. */
+static void fail_if_fenced(const struct zn_views *v)
+{
+    const zmqnet_status *s = v->views[0].status;
+    const uint64_t fenced = ZN_BECAUSE(REMOVED) | ZN_BECAUSE(SUPERSEDED);
+    if (v->o->log && v->all == 1 && s != NULL && (s->cluster_condition & fenced))
+        zn_command_fail(
+            v->o, ZN_PROBLEM_NO_QUORUM, "join it again with a new token: zmqnet cluster join", "%s",
+            zn_condition_text(zn_condition_main_cause(s->cluster_condition), s->name).text);
+}
+
 int zn_cmd_wait(const struct zn_options *o)
 {
     uint64_t end_us = zn_clock_us() + o->timeout_us;
@@ -239,6 +250,7 @@ int zn_cmd_wait(const struct zn_options *o)
         if ((report_quorums(&w, false) >= wanted(&w) && log_is_healthy(&w, end_us)) ||
             zn_output_gone())
             return 0;
+        fail_if_fenced(w.views);
         uint64_t least_us = (INTERVAL_MS + QUERY_MIN_MS) * 1000ull + w.views->network_us;
         bool last = zn_clock_us() + least_us > end_us;
         unsigned sleep_ms = last ? (unsigned)zn_clock_left_ms(end_us) + 1 : INTERVAL_MS;

@@ -344,7 +344,7 @@ TEST(an_outdated_release_degrades_but_blocks_no_deploy_while_the_leader_executes
     set_standings("outdated", "outdated", "outdated");
     stop_machine(CHARLIE, 1);
     assert_string_equal(diagnose(NULL),
-                        "no_release! machine_down! upgrade_pending upgrade_pending");
+                        "no_release! machine_down! upgrade_pending! upgrade_pending!");
     end();
 }
 
@@ -546,6 +546,16 @@ TEST(a_half_finished_upgrade_needs_a_person_after_some_minutes)
     assert_string_equal(diagnose(NULL), "upgrade_pending");
     c.statuses[ALPHA].uptime_us = ZN_UPGRADE_PATIENCE_S * ZN_SECOND;
     assert_string_equal(diagnose(NULL), "upgrade_pending!");
+    end();
+}
+
+TEST(an_upgrade_waits_for_the_machine_that_is_down)
+{
+    begin(3, 1);
+    stop_machine(CHARLIE, 1);
+    give_cause(BRAVO, ZN_CONDITION_OUTDATED, 1);
+    assert_string_equal(diagnose(NULL), "machine_down upgrade_pending");
+    assert_non_null(strstr(zmqnet_health_problem(c.health, 1)->remedy, "or replace charlie"));
     end();
 }
 
