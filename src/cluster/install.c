@@ -13,7 +13,7 @@
 #include "mesh/loop/module.h"
 #include "os/clock.h"
 
-#define LEADERLESS_US (30 * ZN_SECOND) /* then a system log without a leader is a problem */
+#define LEADERLESS_US (5 * ZN_SECOND) /* then a system log without a leader is a problem */
 
 /* ---- the thread and the loop ---- */
 
@@ -103,7 +103,8 @@ void zn_cluster_log(struct zn_cluster *cluster, enum zmqnet_level level, const c
 
 struct system_log_fault {
     enum zn_condition_cause cause;
-    int error; /* the errno with which its disk fails, or 0 */
+    int error;         /* the errno with which its disk fails, or 0 */
+    bool is_rejoining; /* it has lost its files, and only a leader can give it its vote back */
 };
 
 static struct system_log_fault find_system_log_fault(const struct zn_cluster *cluster)
@@ -116,7 +117,8 @@ static struct system_log_fault find_system_log_fault(const struct zn_cluster *cl
     /* A blocked log waits for other machines, and is reported as leaderless if that lasts. */
     const uint64_t faults = zn_condition_causes_of(ZN_CLASS_FAULT) & ~ZN_BECAUSE(BLOCKED);
     return (struct system_log_fault){zn_condition_main_cause(log.condition & faults),
-                                     log.condition & OF_DISK ? (int)log.disk_error : 0};
+                                     log.condition & OF_DISK ? (int)log.disk_error : 0,
+                                     (log.condition & ZN_BECAUSE(REJOINING)) != 0};
 }
 
 bool zn_cluster_has_disk_problem(const struct zn_cluster *cluster)
@@ -150,7 +152,8 @@ static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *te
     if (cluster->directory_error == ENOENT || cluster->store_error == ENOENT) {
         snprintf(text, size,
                  "Its directory was removed. Keep the machine running, and create an empty "
-                 "directory at the same path. The machine then writes its files again");
+                 "directory at the same path. The machine then writes its files again. If a "
+                 "service runs in several processes, restart all of them once it is healthy");
         return ZN_CONDITION_MACHINE_DIRECTORY_REMOVED;
     }
     if (cluster->store_error != 0) {
@@ -215,11 +218,21 @@ static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *te
                  zn_condition_row(fault.cause)->name);
         return ZN_CONDITION_SYSTEM_LOG_FAILED;
     }
-    if (cluster->leaderless_since_us != 0 &&
-        zn_clock_us() >= cluster->leaderless_since_us + LEADERLESS_US) {
+    const bool is_leaderless = cluster->leaderless_since_us != 0 &&
+                               zn_clock_us() >= cluster->leaderless_since_us + LEADERLESS_US;
+    if (is_leaderless && fault.is_rejoining && life == ZN_LIFE_MEMBER) {
         snprintf(text, size,
-                 "Most machines are running, but they cannot agree on changes of the cluster. "
-                 "Start the other machines. If that does not help, run: zmqnet cluster recover");
+                 "Its system log was damaged or lost, and too few intact copies are running to "
+                 "repair it. Start any machine that is down. If that does not help, stop the "
+                 "writers, run `zmqnet cluster recover --data DIR` at one member, and join the "
+                 "other machines again with new tokens");
+        return ZN_CONDITION_SYSTEM_LOG_LOST;
+    }
+    if (is_leaderless) {
+        snprintf(
+            text, size,
+            "Most machines are running, but they cannot agree on changes of the cluster. "
+            "Start any machine that is down. If that does not help, run: zmqnet cluster recover");
         return ZN_CONDITION_SYSTEM_LOG_LEADERLESS;
     }
     text[0] = '\0';

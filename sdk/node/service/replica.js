@@ -251,20 +251,22 @@ class RunningService {
     }
 
     #isReviewDue() {
-        const { revision, standing, at } = this.#reviewed;
+        const { revision, standing, leadership, at } = this.#reviewed;
+        // Only a leader executes, so a follower has not noticed an import.
+        if (this.leadership !== leadership) return true;
         if (!this.schema || this.#executor.revision !== revision) return true;
         if (this.#report.standing !== standing) return true;
         return this.schema.import && performance.now() > at + REVIEW_MS;
     }
 
     async #review() {
-        const [{ revision }, { standing }] = [this.#executor, this.#report];
+        const [{ revision }, { standing }, { leadership }] = [this.#executor, this.#report, this];
         try {
             const options = { log: this.name, timeout: ASK_MS };
             const schema = JSON.parse((await this.#replica.read(SCHEMA_QUERY, options)).reply);
             if (schema?.import && !this.schema?.import) printError(`${this.name}: ${IMPORTING}`);
             this.schema = schema;
-            this.#reviewed = { revision, standing, at: performance.now() };
+            this.#reviewed = { revision, standing, leadership, at: performance.now() };
         } catch (error) {
             if (!(error instanceof MeshError)) throw error; // otherwise it is an outage
         }

@@ -230,7 +230,7 @@ def test_the_page_tells_of_the_wait_after_a_recovery_and_of_a_foreign_backup(mes
     page.notifies("tick “Set this machine's licences aside”")
     page.type("#join [name=set_aside]", " ")
     page.type("#join [name=name]", "alpha\n")
-    page.notifies("Enter a new name")
+    page.notifies("enter a new name")
     page.run("document.querySelector('#join [name=name]').value = ''")
     page.click("#join", "Join")
     page.notifies("Done")

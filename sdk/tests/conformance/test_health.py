@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from support.services import as_operator
 from support.wait import wait_until
 
 from .harness import CallError, Driver, op
@@ -134,3 +135,19 @@ def test_open_says_that_lost_data_needs_an_administrator(mesh, start):
     text = wait_until(lambda: "administrator" in (text := failure()) and text, 60, "open() says so")
     assert text.startswith("Shop is not ready: Writes have stopped") and "zmqnet" not in text
     assert "is starting" not in text and "catching up" not in text
+
+
+def test_a_new_leader_reports_an_unfinished_import_without_any_call(mesh, start):
+    replicas = dict(zip(mesh.names, [r.ready() for r in [start(name) for name in mesh.names]]))
+    code, reply = as_operator(mesh, {"admin": "begin_import", "id": "first"}, "Shop", "alpha")
+    assert code == 0, reply
+    leader = mesh.reports("program", remedy="import")["machine"]
+    replicas[leader].proc.kill()
+    wait_until(
+        lambda: any(
+            p["action"] == "repeat_import" and p["machine"] != leader
+            for p in mesh.health()["problems"]
+        ),
+        60,
+        "another machine reports the import",
+    )

@@ -200,6 +200,14 @@ static void examine_mesh(struct zn_findings *f, const struct zn_survey *survey)
 
 /* ---- a managed cluster ---- */
 
+static bool are_all_up(const struct zn_findings *f)
+{
+    for (size_t i = 0; i < f->health.members_n; i++)
+        if (!f->rows[i].member.is_up)
+            return false;
+    return true;
+}
+
 static void examine_membership(struct zn_findings *f, const char *name, const zmqnet_status *s)
 {
     const enum zn_condition_cause cause = zn_condition_main_cause(s->cluster_condition);
@@ -210,7 +218,10 @@ static void examine_membership(struct zn_findings *f, const char *name, const zm
     const bool is_of_all = strstr(row->text, "%s") == nullptr;
     zn_findings_add_cause(f, cause, is_of_all ? "" : name, s->cluster_condition_s);
     ZN_ADVISE(f, "%s.", s->cluster_problem);
-    if (cause == ZN_CONDITION_SYSTEM_LOG_LEADERLESS)
+    /* A machine that is down may have the intact copy that makes a recovery unnecessary. */
+    if (cause == ZN_CONDITION_SYSTEM_LOG_LOST && !are_all_up(f))
+        f->draft.problem.action = ZMQNET_ACTION_FIX_CAUSES;
+    if (f->draft.problem.action == ZMQNET_ACTION_FIX_CAUSES)
         ZN_IF_LOST(f, RECOVER);
 }
 

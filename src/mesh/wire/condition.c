@@ -130,10 +130,12 @@ static const struct zn_condition_row rows[ZN_CONDITION_NONE] = {
         "The installation has split into two parts, which have different data"),
     ROW(CLONED, "cloned", MACHINE, NOTHING, SPLIT_CLUSTER, AT_ONCE, WAITS, STOP_CLONE,
         "A copy of a machine is running, and has different data"),
-    ROW(SYSTEM_LOG_FAILED, "system_log_failed", MACHINE, NOTHING, DISK_FAILED, AT_ONCE, WAITS,
-        REPAIR_DISK, "%s cannot take part in changes of the installation, because its disk fails"),
-    ROW(SYSTEM_LOG_LEADERLESS, "system_log_leaderless", MACHINE, NOTHING, CHANGE_BLOCKED, AT_ONCE,
+    ROW(SYSTEM_LOG_FAILED, "system_log_failed", MACHINE, NOTHING, DISK_FAILED, SOON, WAITS,
+        REPAIR_DISK, "%s cannot take part in changes of the installation"),
+    ROW(SYSTEM_LOG_LEADERLESS, "system_log_leaderless", MACHINE, NOTHING, CHANGE_BLOCKED, SOON,
         WAITS, FIX_CAUSES, "Machines cannot be added or removed"),
+    ROW(SYSTEM_LOG_LOST, "system_log_lost", MACHINE, NOTHING, CHANGE_BLOCKED, SOON, WAITS, RECOVER,
+        "%s has lost some of its files, so machines cannot be added or removed"),
 };
 
 const struct zn_condition_row *zn_condition_row(enum zn_condition_cause cause)

@@ -66,3 +66,22 @@ def test_a_wait_for_the_log_of_a_fenced_machine_ends_at_once():
         cluster.reports("fenced", "charlie", source=cluster.health_at("charlie"))
         done = cluster.at("charlie", "wait", "--log", "-t", "1h")
         assert done.code == 4 and "charlie has been removed" in done.err, done
+
+
+def test_a_system_log_that_has_lost_its_majority_is_named_and_recovered():
+    with Cluster() as cluster:
+        cluster.form(2)
+        cluster.append("first")
+        cluster.end("alpha")
+        for path in (cluster.dir / "alpha/cluster").iterdir():
+            if path.is_file():
+                path.write_bytes(b"U" * min(path.stat().st_size, 20000))
+        cluster.begin("alpha")
+        problem = cluster.reports("change_blocked", "alpha", "system log was damaged")
+        assert problem["action"] == "recover"
+        cluster.operate("recover", at="bravo")
+        cluster.reports("fenced", "alpha")
+        cluster.operate("join", "--set-aside", cluster.invite(at="bravo"), at="alpha")
+        wait_healthy(cluster, "bravo")
+        cluster.append("second")
+        cluster.operate("grant", "door", "door.json")

@@ -332,8 +332,9 @@ class RunningService:
         self._runner: Runner | None = None
         self._hosted = hosted
         self._name = hosted.program
-        # When the schema was read: the executor's revision, the report, and the time.
-        self._reviewed: tuple[bytes | None, Report | None, float] = (None, None, 0.0)
+        # When the schema was read: the executor's revision, the report, the leadership, the time.
+        self._reviewed: tuple[bytes | None, Report | None, Leadership | None, float]
+        self._reviewed = (None, None, None, 0.0)
         self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
         release = Release(
             hosted.definition, context, True, programs, hosted.is_paused, hosted.upgrade_backup
@@ -415,17 +416,21 @@ class RunningService:
         return bool(self.schema) and "import" in self.schema
 
     def _is_review_due(self) -> bool:
-        revision, report, at = self._reviewed
+        revision, report, leadership, at = self._reviewed
+        # Only a leader executes, so a follower has not noticed an import.
+        if self.leadership not in (None, leadership):
+            return True
         if not self.schema or (self._executor.revision, self.report) != (revision, report):
             return True
         return self._is_importing() and time.monotonic() > at + REVIEW_SECONDS
 
     def _review(self) -> None:
         revision, was_importing = self._executor.revision, self._is_importing()
+        leadership = self.leadership
         with contextlib.suppress(Error, Misfit):  # an outage, or a refusal that the core reports
             result = self.replica.read(SCHEMA_QUERY, log=self._name, timeout=ASK_SECONDS)
             self.schema = parse_schema(result.reply)
-            self._reviewed = revision, self.report, time.monotonic()
+            self._reviewed = revision, self.report, leadership, time.monotonic()
         if self._is_importing() and not was_importing:
             logger.warning("%s: %s", self._name, IMPORTING)
 

@@ -26,7 +26,8 @@ TEST(the_bits_of_the_causes_never_change)
         "shards_behind migration_failed release_refused outdated migrating awaits_migration "
         "indexing starting importing slow_transaction short_of_space program query_suspended "
         "removed superseded machine_directory_removed machine_file_failed join_blocked must_reopen "
-        "joining restore_blocked split cloned system_log_failed system_log_leaderless ";
+        "joining restore_blocked split cloned system_log_failed system_log_leaderless "
+        "system_log_lost ";
     char names[2048] = "", *end = names;
     ZN_EACH_CAUSE (cause, UINT64_MAX)
         end = stpcpy(stpcpy(end, zn_condition_row(cause)->name), " ");
