@@ -283,7 +283,8 @@ function showHealth(health) {
     );
 
     const names = Object.keys(members);
-    if (names.some((name) => !machinesBeforeToken.includes(name))) forgetToken(); // it has been used
+    // A new machine has used the token.
+    if (names.some((name) => !machinesBeforeToken.includes(name))) forgetToken();
     fill(
         "machines",
         Object.entries(members).map(([name, { is_up, is_ready }]) => [
