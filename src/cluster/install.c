@@ -152,8 +152,7 @@ static enum zn_condition_cause find_problem(struct zn_cluster *cluster, char *te
     if (cluster->directory_error == ENOENT || cluster->store_error == ENOENT) {
         snprintf(text, size,
                  "Its directory was removed. Keep the machine running, and create an empty "
-                 "directory at the same path. The machine then writes its files again. If a "
-                 "service runs in several processes, restart all of them once it is healthy");
+                 "directory at the same path. The machine then writes its files again");
         return ZN_CONDITION_MACHINE_DIRECTORY_REMOVED;
     }
     if (cluster->store_error != 0) {

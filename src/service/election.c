@@ -383,10 +383,42 @@ static void set_program(struct zn_election *election, const char *name)
     }
 }
 
+/* Moves the locks to a new file after the directory was deleted and created again. The worker with
+ * the replica moves first, so that no other worker finds the lock of the replica free. Returns
+ * false while this worker is still on the deleted file. */
+static bool follow_directory(struct zn_election *election, bool is_open)
+{
+    struct stat file;
+    if (zn_fs_fstat(election->fd, &file) != 0 || file.st_nlink > 0)
+        return true;
+    if (is_open ? zn_fs_access(election->candidate.dir) != 0 : is_held(election, REPLICA))
+        return false;
+    int fd = -1;
+    struct zmqnet_diag diag;
+    if (zn_service_open_locks(election->candidate.dir, &fd, &diag) != 0 && !is_open)
+        election->error = diag;
+    if (fd < 0 || (is_open && zn_fs_lock_byte(fd, REPLICA, F_WRLCK) != 0)) {
+        zn_fs_close(&fd);
+        return false;
+    }
+    int deleted_fd = election->fd;
+    election->fd = fd;
+    election->has_started = false; /* so publish() writes its files again */
+    election->schemas_hash = 0;
+    if (election->admission == ZN_ADMITTED) {
+        show_presence(election);
+        if (is_open)
+            write_json(election, "claim.json", new_claim(election));
+    }
+    zn_fs_close(&deleted_fd);
+    return true;
+}
+
 /* Takes or releases the lock of the replica, and adds the facts about the other workers. */
 static void compete(struct zn_election *election, const struct zn_worker_facts *worker,
                     struct zn_host_facts *facts, uint64_t now_us)
 {
+    const bool has_locks = follow_directory(election, worker->is_open);
     if (election->admission != ZN_ADMITTED) {
         set_program(election, worker->program);
         enter(election, now_us);
@@ -402,8 +434,8 @@ static void compete(struct zn_election *election, const struct zn_worker_facts *
             is_any_held(election, CODES - 1, own) || is_any_held(election, own + 1, PARENTS);
         return;
     }
-    const bool wants = is_eligible && worker->error == 0 && election->error.code == 0 &&
-                       zn_host_may_open(&election->host, now_us);
+    const bool wants = is_eligible && has_locks && worker->error == 0 &&
+                       election->error.code == 0 && zn_host_may_open(&election->host, now_us);
     election->has_won = lock(election, REPLICA, wants ? F_WRLCK : F_UNLCK) && wants;
     election->won_us = now_us;
     const bool is_other_ready = is_held(election, READY);

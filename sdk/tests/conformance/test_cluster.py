@@ -807,3 +807,23 @@ def test_a_machine_with_a_full_disk_restarts_and_reports_the_disk(machines, mesh
         assert add(second, "jam", timeout=60) == 2
     finally:
         subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+def test_workers_follow_a_directory_that_was_deleted_and_created_again(mesh, machines):
+    alpha, bravo, _ = machines.cluster_of(3)
+    waiting = machines.open("bravo")
+    directory = mesh.dir / "bravo"
+    directory.rename(mesh.dir / "deleted")
+    shutil.rmtree(mesh.dir / "deleted")
+    wait_until(lambda: "disk_failed" in codes(alpha), 60, "the deletion is reported")
+    directory.mkdir(mode=0o700)
+    wait_until(lambda: codes(alpha) == [], 60, "the machine has written its files again")
+    wait_until((directory / "replica.json").exists, 60, "so has its worker")
+
+    new = machines.open("bravo")
+    assert [add(new, "rum"), add(waiting, "gin")] == [2, 3]
+    assert [worker.ask("is_replica") for worker in (bravo, waiting, new)] == [True, False, False]
+    bravo.close()
+    wait_until(lambda: waiting.ask("is_replica") or new.ask("is_replica"), 60, "one takes over")
+    assert [add(new, "ale"), add(waiting, "cola")] == [4, 5]
+    assert waiting.ask("is_replica") != new.ask("is_replica")
