@@ -133,7 +133,8 @@ enum zmqnet_problem_code {
  * JOIN              join the machine to the cluster with a new token
  * MEET              tell a machine the present addresses of the other machines
  * SET_UP            create an installation at the machine, or join or restore one
- * RECOVER           continue with the data that the remaining machines have
+ * RECOVER           continue with the data that the remaining machines have. With a peers file,
+ *                   restore a backup of the survivors
  * RESTORE           return to the latest backup
  * CHOOSE_DATA       choose which side has the right data, and replace the other side
  * RELOAD            copy the correct peers file to all machines, and reload it
@@ -208,7 +209,7 @@ struct zmqnet_problem {
     /* The remedy as data. Perform the action once the problem needs a person. */
     enum zmqnet_action action;
     /* What to do instead, but only if a machine or a disk that the action needs is lost for good.
-     * A fallback may lose data. */
+     * REPLACE, RECOVER, RESTORE and CHOOSE_DATA give up data, as an action or as a fallback. */
     enum zmqnet_action fallback;
 };
 

@@ -24,6 +24,8 @@
  *                end their threads at any time. This takes precedence over the latest code, because
  *                a bundler may give one release different files for the two kinds of thread.
  * Dedicated      While a dedicated process is there, only that process is eligible.
+ * Deleted file   No worker wins on a deleted lock file. The worker with the replica moves its locks
+ *                to a new file once the directory exists again, and the other workers follow.
  *
  * Workers of 0.5.0 use the same bytes and files. No file is needed after a loss of power.
  *

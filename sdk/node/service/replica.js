@@ -252,7 +252,7 @@ class RunningService {
 
     #isReviewDue() {
         const { revision, standing, leadership, at } = this.#reviewed;
-        // Only a leader executes, so a follower has not noticed an import.
+        // A new leader may not know of an import, because it executed nothing as a follower.
         if (this.leadership !== leadership) return true;
         if (!this.schema || this.#executor.revision !== revision) return true;
         if (this.#report.standing !== standing) return true;
@@ -260,7 +260,9 @@ class RunningService {
     }
 
     async #review() {
-        const [{ revision }, { standing }, { leadership }] = [this.#executor, this.#report, this];
+        const { revision } = this.#executor;
+        const { standing } = this.#report;
+        const leadership = this.leadership;
         try {
             const options = { log: this.name, timeout: ASK_MS };
             const schema = JSON.parse((await this.#replica.read(SCHEMA_QUERY, options)).reply);

@@ -199,8 +199,7 @@ void zn_findings_advise_replacing(struct zn_findings *findings, const char *when
     if (findings->is_managed)
         ZN_ADVISE(findings,
                   "%s, run `zmqnet cluster remove %s --data DIR` at another machine, and join a "
-                  "machine in "
-                  "its place with a new token from `zmqnet cluster invite --data DIR`.",
+                  "machine in its place with a new token from `zmqnet cluster invite --data DIR`.",
                   when, name);
     else
         ZN_ADVISE(findings,

@@ -52,10 +52,10 @@ static void report_no_release(struct zn_findings *f, const struct zn_survey_log 
     else
         ZN_ADVISE(f, "Start a release that has the migrations at any member.");
     ZN_ADVISE(f,
-              "If such a member is down, start it. To undo a migration instead, and lose the "
-              "writes since then, first start the previous release at the member that has "
+              "If such a member is down, start it. You can also undo the migration, which loses "
+              "the writes since then. First start the previous release at the member that has "
               "migrated, because the new release would migrate again. Then restore the backup in "
-              "its `upgrades`%s",
+              "that member's directory `upgrades`%s",
               f->is_managed ? ": zmqnet cluster recover DIR/upgrades --data DIR" : ".");
 }
 

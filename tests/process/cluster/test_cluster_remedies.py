@@ -27,9 +27,13 @@ def test_a_machine_that_returns_empty_is_removed_and_joins_again():
         )
         assert "peers file" not in problem["remedy"]
         assert "cluster remove" in problem["remedy"]
-        wait_until(lambda: cluster.health("bravo")["verdict"] == "degraded", 60, "writes work")
-        problem = cluster.reports("machine_down", "alpha", source=cluster.health_at("bravo"))
-        assert problem["action"] == "replace"
+        health = wait_until(
+            lambda: (health := cluster.health("bravo"))["verdict"] == "degraded" and health,
+            60,
+            "writes work",
+        )
+        down = {p["machine"]: p for p in health["problems"] if p["code"] == "machine_down"}
+        assert down["alpha"]["action"] == "replace"
         cluster.operate("remove", "alpha", at="bravo")
         cluster.operate("join", cluster.invite(at="bravo"), at="alpha")
         wait_healthy(cluster, "bravo")
@@ -79,9 +83,9 @@ def test_a_system_log_that_has_lost_its_majority_is_named_and_recovered():
         cluster.begin("alpha")
         problem = cluster.reports("change_blocked", "alpha", "system log was damaged")
         assert problem["action"] == "recover"
-        cluster.operate("recover", at="bravo")
-        cluster.reports("fenced", "alpha")
-        cluster.operate("join", "--set-aside", cluster.invite(at="bravo"), at="alpha")
+        cluster.operate("recover", at=problem["machine"])
+        cluster.reports("fenced", "bravo", source=cluster.health_at("bravo"))
+        cluster.operate("join", "--set-aside", cluster.invite(), at="bravo")
         wait_healthy(cluster, "bravo")
         cluster.append("second")
         cluster.operate("grant", "door", "door.json")

@@ -417,7 +417,7 @@ class RunningService:
 
     def _is_review_due(self) -> bool:
         revision, report, leadership, at = self._reviewed
-        # Only a leader executes, so a follower has not noticed an import.
+        # A new leader may not know of an import, because it executed nothing as a follower.
         if self.leadership not in (None, leadership):
             return True
         if not self.schema or (self._executor.revision, self.report) != (revision, report):

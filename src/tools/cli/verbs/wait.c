@@ -229,7 +229,7 @@ static bool has_list_changed(const struct zn_views *v)
     return has_changed;
 }
 
-/* Only a person can end that state. A fenced machine lists only itself. */
+/* Waiting does not help a fenced machine. Such a machine lists only itself. */
 static void fail_if_fenced(const struct zn_views *v)
 {
     const zmqnet_status *s = v->views[0].status;
