@@ -99,7 +99,11 @@ class Managed:
         assert done.code == 0, done
 
     def health(self, at="alpha"):
-        return self.at(at, "status", "--json").json["health"]
+        """The report of this machine. A machine that is starting may write log lines before its
+        local socket exists, so this waits for an answer."""
+        return wait_until(
+            lambda: self.at(at, "status", "--json").json.get("health"), 30, f"{at} answers"
+        )
 
     def health_at(self, name):
         """For `source` of reports()."""
@@ -176,7 +180,7 @@ class Counters(Cluster):
 
     def begin(self, name, *_, token=None):
         self.launch(name, token=token)
-        wait_until(lambda: self.at(name, "status", "--json").json.get("health"), 30, f"{name} runs")
+        self.health(name)
 
     def count(self, at="alpha"):
         """Return the next number."""

@@ -226,8 +226,10 @@ class Mesh:
         return zmqnet("-p", self.path, *args, **kwargs)
 
     def health(self, *args):
-        """The health report of `zmqnet status`."""
-        return self.zmqnet("status", "--json", *args).json["health"]
+        """The health report of `zmqnet status`. With -n, there is none until the replica answers."""
+        return wait_until(
+            lambda: self.zmqnet("status", "--json", *args).json.get("health"), 30, "a health report"
+        )
 
     def reports(self, code, machine=None, remedy="", needs_person=None, source=None):
         """Wait until the health report has such a problem, and return the problem. `source` is a

@@ -134,6 +134,7 @@ def test_a_rejection_reaches_an_absent_machine_and_outlasts_the_original():
         recover_clone_in_isolation(cluster)
         for name in "alpha", "charlie":
             cluster.launch(name)
+        cluster.health()
         cluster.append("without bravo")
         cluster.begin("clone")
         wait_rejected(cluster, "alpha")

@@ -91,9 +91,6 @@ def test_the_health_report_says_why_a_join_does_not_succeed():
         token = cluster.invite()
         cluster.kill("alpha")
         cluster.launch("bravo", "-n", "bravo", token=token)
-        wait_until(
-            lambda: cluster.at("bravo", "status", "--json").json.get("health"), 30, "it runs"
-        )
         cluster.reports(
             "changing", remedy=cluster.listen("alpha"), source=cluster.health_at("bravo")
         )

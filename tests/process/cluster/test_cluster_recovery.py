@@ -101,7 +101,7 @@ def test_the_data_of_a_fenced_machine_and_data_that_was_set_aside_can_be_saved()
         (cluster.dir / "old.json").write_text(json.dumps({"replicas": [replica]}))
         variables = {"ZMQNET_DATA": "old", "ZMQNET_NAME": "alpha", "ZMQNET_PEERS": "old.json"}
         cluster.spawn(env.BUILD / "service-counter", extra_env=variables)
-        wait_until(lambda: cluster.at("old", "status", "--json").json.get("health"), 30, "it runs")
+        cluster.health("old")
         assert save("old") == {"value": "7"}
 
 

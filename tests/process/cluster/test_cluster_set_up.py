@@ -8,7 +8,6 @@ import pytest
 
 from support import env
 from support.cluster import Counters
-from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
 
@@ -62,7 +61,7 @@ def test_a_request_before_the_first_start_is_used_once():
 def begin_with(cluster, **variables):
     variables = {f"ZMQNET_{key}": value for key, value in {"DATA": "alpha", **variables}.items()}
     cluster.adopt("alpha", cluster.spawn(env.BUILD / "service-counter", extra_env=variables))
-    wait_until(lambda: cluster.at("alpha", "status", "--json").json.get("health"), 30, "it runs")
+    cluster.health()
 
 
 @pytest.mark.parametrize("has_listened", [False, True])
