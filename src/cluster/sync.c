@@ -639,6 +639,15 @@ static bool has_rejected_us(const struct zn_cluster *cluster, const json_t *answ
            zn_rejected_has(&rejected, zn_view_branch(&cluster->state.document.lineage, &theirs));
 }
 
+/* A listed machine would report a probe at its address as an attempt with a wrong key. */
+static bool is_listed_address(const struct zn_document *document, const char *address)
+{
+    for (size_t i = 0; i < document->machines_n; i++)
+        if (strcmp(document->machines[i].address, address) == 0)
+            return true;
+    return false;
+}
+
 bool zn_sync_probe_dropped(struct zn_cluster *cluster)
 {
     const struct zn_machine_state *state = &cluster->state;
@@ -647,8 +656,9 @@ bool zn_sync_probe_dropped(struct zn_cluster *cluster)
     bool is_undecided = false;
     bool is_conclusive = round_open(&round, state->dropped_n);
     for (size_t i = 0; is_conclusive && i < state->dropped_n; i++)
-        add_target(&round, state->dropped[i].name, state->dropped[i].key,
-                   state->dropped[i].address);
+        if (!is_listed_address(&state->document, state->dropped[i].address))
+            add_target(&round, state->dropped[i].name, state->dropped[i].key,
+                       state->dropped[i].address);
     round_run(&round);
     for (size_t i = 0; i < round.n; i++) {
         is_conclusive &= round.exchanges[i].error != ECANCELED;

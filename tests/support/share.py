@@ -6,8 +6,8 @@ from support.wait import wait_until
 
 
 class Share:
-    def __init__(self, parent):
-        self.path = parent.resolve() / "share"
+    def __init__(self, parent, name="share"):
+        self.path = parent.resolve() / name
         self.path.mkdir()
         self.variables = {
             "LD_PRELOAD": str(build.preload("hanging_share.c")),

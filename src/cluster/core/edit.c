@@ -154,6 +154,13 @@ static enum zn_edit_verdict check_versions(const struct judging *j, uint64_t exe
                 names_of(j->document, behind).text);
 }
 
+/* Rule 13. */
+static enum zn_edit_verdict await_new_key(const struct judging *j)
+{
+    const enum zn_edit_verdict verdict = check_versions(j, 0);
+    return verdict == ZN_VERDICT_CHANGED ? ZN_VERDICT_DONE : verdict;
+}
+
 /* Rule 10. */
 static enum zn_edit_verdict await_revocation(const struct judging *j)
 {
@@ -438,10 +445,10 @@ static enum zn_edit_verdict admit(const struct judging *j)
         if (is_retry && strcmp(document->machines[listed].name, edit->name) != 0)
             return REFUSE(j, ECONFIG, "this machine has begun to join as %s. Use that name again",
                           document->machines[listed].name);
-        return is_retry ? ZN_VERDICT_DONE
-                        : REFUSE(j, ESECURITY,
-                                 "the token has already been used. Create a new token for each "
-                                 "machine");
+        if (!is_retry)
+            return REFUSE(j, ESECURITY,
+                          "the token has already been used. Create a new token for each machine");
+        return await_new_key(j);
     }
     if (!invitation || is_expired(invitation, j->facts->wall_s))
         return REFUSE(j, ESECURITY, ZN_TOKEN_EXPIRED_TEXT);
@@ -571,11 +578,8 @@ static enum zn_edit_verdict grant(const struct judging *j)
 {
     struct zn_document *document = j->document;
     int found = zn_document_find_client(document, j->edit->name);
-    if (found >= 0 && zn_keys_have(&document->clients[found].keys, j->edit->key)) {
-        /* The client would be refused by a machine that is behind, and give up. */
-        CHECK(check_versions(j, 0));
-        return ZN_VERDICT_DONE;
-    }
+    if (found >= 0 && zn_keys_have(&document->clients[found].keys, j->edit->key))
+        return await_new_key(j);
     CHECK(check_new_key(j));
     CHECK(check_new_name(j));
     if (document->clients_n == ZN_KEYED_CLIENTS_MAX)

@@ -26,6 +26,8 @@
  *  12. A log is listed while a machine has it, runs it or has lost it. The last copy of a listed
  *      log must stay, even if its machine is down. If that machine is stolen, the log stays listed
  *      as an orphan, so that it does not begin again by itself.
+ *  13. An admission or a grant is done when the connected machines have stored it. A machine that
+ *      is behind would refuse the new key, and report its owner as a stranger.
  */
 #ifndef ZN_CLUSTER_CORE_EDIT_H
 #define ZN_CLUSTER_CORE_EDIT_H

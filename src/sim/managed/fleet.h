@@ -62,6 +62,7 @@ struct sim_fleet {
         bool may_be_recovered;
     } second;
     uint32_t faults_aimed; /* of the plan's `operation_faults` */
+    bool is_formed;        /* the first cluster is complete, and the plan's steps have begun */
 };
 
 extern struct sim_fleet sim_fleet;

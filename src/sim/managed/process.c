@@ -32,6 +32,9 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
     sim_note(is_story ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
     if (*token && strstr(text, token))
         SIM_FAIL(CLUSTER, host, "logs its token in the record %s", id);
+    if (!sim_fleet.is_formed && strcmp(id, "input.bad") == 0 && strstr(text, "_key "))
+        SIM_FAIL(CLUSTER, host, "reports a bad key, although only invited machines dial it: %s",
+                 text);
 }
 
 static void on_log_event(const struct zmqnet_raft_event *event, void *arg)

@@ -160,6 +160,7 @@ static void *console_main(void *unused)
     sim_nemesis_open();
     sim_thread_start(sim_service_manager_main, NULL);
     form_cluster(plan);
+    sim_fleet.is_formed = true;
 
     uintptr_t recipe = 0;
     uint32_t last_ms = 0;

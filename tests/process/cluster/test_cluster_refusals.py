@@ -3,12 +3,14 @@
 process, so its end proves that it has not waited."""
 
 import shutil
+import socket
 
 import pytest
 import zmq
 
 from support import build, env
 from support.cluster import Cluster
+from support.share import Share
 from support.wait import wait_until
 
 pytestmark = pytest.mark.limit(120)
@@ -70,11 +72,7 @@ def be_joining(cluster):
     cluster.kill("charlie")
     shutil.rmtree(cluster.dir / "bravo")
     cluster.launch("bravo", "-n", "bravo", token=token)
-    wait_until(lambda: status_health(cluster, "bravo")["problems"], 30, "bravo runs")
-
-
-def status_health(cluster, name):
-    return cluster.at(name, "status", "--json").json.get("health") or {"problems": []}
+    cluster.health("bravo")
 
 
 def miss_the_grant(cluster):
@@ -83,7 +81,7 @@ def miss_the_grant(cluster):
     cluster.kill("alpha")
     cluster.kill("charlie")
     cluster.launch("bravo")
-    wait_until(lambda: status_health(cluster, "bravo")["problems"], 30, "bravo runs")
+    cluster.health("bravo")
 
 
 @pytest.mark.parametrize("fate", [be_fenced, be_set_up_again, be_joining, miss_the_grant])
@@ -201,7 +199,47 @@ def test_changes_of_the_cluster_do_not_look_like_attacks():
         cluster.operate("recover")
         wait_fenced(cluster, "delta")
         cluster.launch("bravo")
-        cluster.reports("fenced", "bravo", source=lambda: status_health(cluster, "bravo"))
+        wait_fenced(cluster, "bravo")
         cluster.operate("join", cluster.invite(), at="bravo")
         cluster.wait_members("alpha", "bravo")
+        assert_no_alarm(cluster)
+
+
+def test_a_joiner_dials_no_machine_that_is_still_storing_its_key():
+    def has_been_answered():
+        """An election may have made bravo hang at another file than that of the cluster."""
+        assert not cluster.procs["bravo"].err.matching("unknown_key")
+        is_waiting = "keeps trying" in str(cluster.health("charlie"))
+        return is_waiting or "charlie" in cluster.roles("bravo")
+
+    with Cluster() as cluster:
+        disk = Share(cluster.dir, "bravo")
+        cluster.environment |= disk.variables
+        cluster.form(2)
+        token = cluster.invite()
+        version = cluster.state("alpha")["version"]
+        wait_until(lambda: cluster.state("bravo")["version"] >= version, 30, "bravo has the token")
+        disk.arm("rename")
+        cluster.launch("charlie", "-n", "charlie", token=token)
+        disk.wait_hung()
+        wait_until(has_been_answered, 60, "charlie has an answer")
+        disk.resume()
+        cluster.wait_members(*cluster.names)
+        assert_no_alarm(cluster)
+
+
+def test_a_machine_that_has_joined_again_is_not_probed_with_its_old_key():
+    with Cluster() as cluster:
+        cluster.form()
+        cluster.kill("bravo")
+        cluster.kill("charlie")
+        cluster.operate("recover")
+        cluster.launch("bravo")
+        wait_fenced(cluster, "bravo")
+        cluster.operate("join", cluster.invite(), at="bravo")
+        cluster.wait_members("alpha", "bravo")
+        with socket.create_server(("127.0.0.1", cluster.port["charlie"])) as charlie:
+            charlie.settimeout(60)
+            charlie.accept()[0].close()
+        cluster.invite()  # alpha serves this only after that round of probes
         assert_no_alarm(cluster)

@@ -347,6 +347,16 @@ TEST(a_change_of_machines_waits_for_connected_machines_that_are_behind)
     assert_changes(apply_kind(ZN_EDIT_ADMIT));
 }
 
+TEST(a_joiner_waits_until_the_connected_machines_know_its_key)
+{
+    begin_with_everything();
+    assert_changes(apply_kind(ZN_EDIT_ADMIT));
+    view.current &= ~BIT(1);
+    assert_waits(apply_kind(ZN_EDIT_ADMIT), "previous change yet: m1.");
+    stop(BIT(1));
+    assert_done(apply_kind(ZN_EDIT_ADMIT));
+}
+
 TEST(a_machine_that_is_behind_cannot_delay_its_own_removal)
 {
     begin("ddddd");
