@@ -157,7 +157,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_connect(zmqnet_node **client, const
  *   replicas that store it are running.
  * Errors:
  * ZMQNET_ECONFIG    the replica has the option `replace`, or has no role in any log
- * ZMQNET_ESTATE     the replica has no data, but knows that its log exists or has existed */
+ * ZMQNET_ESTATE     the replica has no data, but knows that its log exists or has existed
+ * ZMQNET_ESYSTEM    `dir` cannot be read, or the request cannot be stored there */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms,
                                                     struct zmqnet_diag *diag);
 

@@ -164,6 +164,12 @@ static int ask_and_end(struct call *call)
 
 /* ---- machines ---- */
 
+static bool finds_log(const char *dir, bool counts_unreadable)
+{
+    return zn_creation_finds_log(dir, nullptr, counts_unreadable) ||
+           zn_creation_finds_log(zn_path_in(dir, ZN_MACHINE_LOGS).text, nullptr, counts_unreadable);
+}
+
 /* disk/files/creation.h explains the order of the steps. */
 int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms, struct zmqnet_diag *diag)
 {
@@ -172,9 +178,9 @@ int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms, struct zmqnet_di
     call.needs_no_replica = true;
     if (call.diag->code != 0)
         return call_end(&call);
-    bool has_data = zn_machine_is_set_up(dir, false) || zn_creation_finds_log(dir, nullptr, true) ||
-                    zn_creation_finds_log(zn_path_in(dir, ZN_MACHINE_LOGS).text, nullptr, true);
-    int error = has_data ? 0 : zn_creation_request(dir);
+    const bool has_data = zn_machine_is_set_up(dir, false) || finds_log(dir, false);
+    const bool is_unreadable = !has_data && finds_log(dir, true);
+    int error = has_data || is_unreadable ? 0 : zn_creation_request(dir);
     if (error != 0)
         zn_error_set_for_path(call.diag, error == EACCES ? ZMQNET_ESECURITY : ZMQNET_ESYSTEM, dir,
                               ": the request cannot be stored: %s. To continue, %s",
@@ -183,6 +189,11 @@ int zmqnet_cluster_create(const char *dir, uint32_t timeout_ms, struct zmqnet_di
                                        : call.diag->code == ZMQNET_EUNKNOWN;
     if (!is_pending)
         (void)zn_creation_withdraw(dir);
+    if (is_unreadable && !call.answer && call.diag->code == 0)
+        zn_error_set_for_path(call.diag, ZMQNET_ESYSTEM, dir,
+                              ": nothing was created, because the directory cannot be read, and "
+                              "may already have data. Check the disk and the permissions, and "
+                              "repeat this");
     return call_end(&call);
 }
 

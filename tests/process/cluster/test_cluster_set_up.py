@@ -58,6 +58,18 @@ def test_a_request_before_the_first_start_is_used_once():
         assert "has lost the data" in cluster.fails("create")
 
 
+def test_a_creation_in_an_unreadable_directory_fails_and_can_be_repeated():
+    with Reachable(1) as cluster:
+        log = cluster.dir / "alpha/log/raft"
+        log.parent.mkdir(parents=True)
+        log.symlink_to("raft")  # a loop, which even root cannot open
+        assert "cannot be read" in cluster.fails("create")
+        log.unlink()
+        cluster.operate("create")
+        cluster.begin("alpha")
+        assert cluster.count() == 1
+
+
 def begin_with(cluster, **variables):
     variables = {f"ZMQNET_{key}": value for key, value in {"DATA": "alpha", **variables}.items()}
     cluster.adopt("alpha", cluster.spawn(env.BUILD / "service-counter", extra_env=variables))
