@@ -20,6 +20,7 @@ constexpr uint64_t LARGE_DISK_BYTES = UINT64_C(1) << 30;
 constexpr unsigned ACTIONS_MAX = 3 * SIM_REPLICAS_MAX; /* more would mean that they go in circles */
 
 static uint64_t noticed_us; /* by then, a report must show the last damage or action */
+static uint64_t latent_us;  /* until then, an idle replica may not have found its damage */
 static bool is_following;
 
 /* ---- reading ---- */
@@ -112,6 +113,11 @@ void sim_report_note_damage()
 {
     noticed_us = sim_now_us() + NOTICED_US;
     sim_excuse(SIM_REASON_DAMAGE, nullptr, sim_now_us());
+}
+
+void sim_report_note_latent_damage(uint64_t for_us)
+{
+    latent_us = sim_now_us() + for_us + NOTICED_US;
 }
 
 /* ---- watching ---- */
@@ -433,8 +439,14 @@ void sim_report_follow(const struct sim_remedies *remedies)
             check_action(remedies, &reading.problems[i], reading.problems[i].fallback);
         }
         const struct sim_problem *trouble = find_trouble(&reading);
-        if (!trouble && !is_contradicted(&reading))
-            break;
+        if (!trouble && !is_contradicted(&reading)) {
+            if (latent_us == 0)
+                break;
+            sim_sleep(latent_us - sim_min(latent_us, sim_now_us()));
+            latent_us = 0;
+            wait = sim_wait_for(nullptr);
+            continue;
+        }
         if (act(remedies, &reading, false) || act(remedies, &reading, true)) {
             if (++actions_n > ACTIONS_MAX)
                 SIM_FAIL(HEALTH, nullptr, "the actions never end: %s", reading.summary);

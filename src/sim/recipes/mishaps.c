@@ -14,6 +14,8 @@
 #include "sim/verdict.h"
 
 constexpr uint64_t STAND_IN_US = 8 * ZN_SECOND; /* until a witness stands in for a member */
+/* A replica looks for its files every 10 s, and its clock may run at half speed. */
+constexpr uint64_t QUICK_CHECK_US = 20 * ZN_SECOND;
 
 /* ---- which damage ---- */
 
@@ -102,6 +104,7 @@ static void delete_directory(struct sim_host *host)
     sim_note(SIM_STORY, host->name, "%s is deleted", path.text);
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     sim_disk_delete(host->machine->disk, path.text);
+    sim_report_note_latent_damage(QUICK_CHECK_US);
 }
 
 static void cut_off(const struct sim_host *host, const struct sim_host *spared)
