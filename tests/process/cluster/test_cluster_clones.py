@@ -151,4 +151,5 @@ def test_a_rejection_reaches_an_absent_machine_and_outlasts_the_original():
             lambda: cluster.procs["bravo"].err.matching("cluster.clone"), 60, "bravo sees the clone"
         )
         cluster.launch("alpha")
+        cluster.health()
         cluster.append("without charlie")
