@@ -289,6 +289,7 @@ static bool perform(const struct sim_remedies *remedies, const struct sim_proble
         (void)correct_clocks();
         sim_work_reset_clocks();
         return true;
+    case ZMQNET_ACTION_RESUME_WORK: sim_work_resume(); return true;
 
     /* These ask for no step of their own. */
     case ZMQNET_ACTION_NONE:
@@ -303,7 +304,6 @@ static bool perform(const struct sim_remedies *remedies, const struct sim_proble
     case ZMQNET_ACTION_CHOOSE_DATA:
     case ZMQNET_ACTION_REPAIR_DISK:
     case ZMQNET_ACTION_RETRY_WORK:
-    case ZMQNET_ACTION_RESUME_WORK:
     case ZMQNET_ACTION_REPEAT_IMPORT: break;
     }
     return false;

@@ -66,6 +66,8 @@ void sim_work_let_resume(void);
 
 /* Asks for `zmqnet reset-clock` in each log. */
 void sim_work_reset_clocks(void);
+/* Asks for `zmqnet resume` in each log. */
+void sim_work_resume(void);
 
 /* At the console, after the last fault: stops all calls, and waits until each timer has fired, each
  * task is done, and the periodic command has run again. Then resumes the calls. */

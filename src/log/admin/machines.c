@@ -80,6 +80,21 @@ static struct silence find_silence(const struct zn_survey *survey,
     return silence;
 }
 
+/* Without logs, the verdict depends on all machines, but a removal still needs the voters. */
+static bool lacks_voters(const struct zn_survey *survey)
+{
+    size_t voters_n = 0;
+    size_t running_n = 0;
+    for (size_t i = 0; i < zmqnet_peers_count(survey->peers); i++) {
+        const struct zmqnet_replica *replica = zmqnet_peers_get(survey->peers, i);
+        if (replica->role != ZMQNET_ROLE_MEMBER && replica->role != ZMQNET_ROLE_WITNESS)
+            continue;
+        voters_n++;
+        running_n += zn_survey_is_up(survey, replica->name);
+    }
+    return 2 * running_n <= voters_n;
+}
+
 static void report_silence(struct zn_findings *f, const struct zn_survey *survey,
                            const struct zmqnet_replica *replica)
 {
@@ -90,7 +105,9 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     bool needs_person = silence.longest_us >= ZN_HEALTH_PATIENCE_S * ZN_SECOND ||
                         f->health.verdict == ZMQNET_VERDICT_UNAVAILABLE;
     /* A replacement needs a majority. Without one, the first problem says what to do. */
-    const bool may_replace = !runs && f->health.verdict != ZMQNET_VERDICT_UNAVAILABLE;
+    const bool may_be_lost = !runs && f->health.verdict != ZMQNET_VERDICT_UNAVAILABLE;
+    const bool may_replace =
+        may_be_lost && !(f->is_managed && f->has_no_log && lacks_voters(survey));
     enum zmqnet_action action =
         action_for(f, cause, runs ? ZMQNET_ACTION_REPAIR_NETWORK : ZMQNET_ACTION_START);
     const char *state = "is down, or cannot be reached";
@@ -110,6 +127,10 @@ static void report_silence(struct zn_findings *f, const struct zn_survey *survey
     zn_findings_add(f, ZMQNET_PROBLEM_MACHINE_DOWN, action, name, needs_person, "%s %s.", name,
                     state);
     advise_on_cause(f, name, silence.endpoint, cause);
+    if (may_be_lost && !may_replace) {
+        zn_findings_advise_recovering(f, "Only if it has lost its data, or is lost for good");
+        ZN_IF_LOST(f, RECOVER);
+    }
     if (!may_replace || action == ZMQNET_ACTION_REPLACE)
         return;
     if (f->is_managed || (replica->role != ZMQNET_ROLE_NONE && !f->has_no_log))

@@ -14,8 +14,9 @@
 #include "sim/verdict.h"
 
 constexpr uint64_t STAND_IN_US = 8 * ZN_SECOND; /* until a witness stands in for a member */
-/* A replica looks for its files every 10 s, and its clock may run at half speed. */
-constexpr uint64_t QUICK_CHECK_US = 20 * ZN_SECOND;
+/* A replica looks for its files every 10 s, and its clock may run at half speed. It finds a full
+ * disk only when its next write needs room. */
+constexpr uint64_t LATENT_US = 20 * ZN_SECOND;
 
 /* ---- which damage ---- */
 
@@ -96,6 +97,7 @@ static void fill_disk(struct sim_host *host)
     host->machine->faults.until_us[SIM_FAULT_FULL_DISK] = SIM_NEVER;
     host->machine->faults.amount[SIM_FAULT_FULL_DISK] = 0;
     host->machine->on_fault_effect(host->machine);
+    sim_report_note_latent_damage(LATENT_US);
 }
 
 static void delete_directory(struct sim_host *host)
@@ -104,7 +106,7 @@ static void delete_directory(struct sim_host *host)
     sim_note(SIM_STORY, host->name, "%s is deleted", path.text);
     sim_excuse(SIM_REASON_LOST_FILES, host, SIM_UNTIL_ENDED);
     sim_disk_delete(host->machine->disk, path.text);
-    sim_report_note_latent_damage(QUICK_CHECK_US);
+    sim_report_note_latent_damage(LATENT_US);
 }
 
 static void cut_off(const struct sim_host *host, const struct sim_host *spared)

@@ -230,6 +230,13 @@ void sim_work_reset_clocks(void)
         requests[log] = RESET_CLOCK;
 }
 
+void sim_work_resume(void)
+{
+    sim_work_let_resume();
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        stpcpy(requests[log].json, RESUME);
+}
+
 void sim_work_await_all(void)
 {
     if (!sim_uses_core())

@@ -155,6 +155,21 @@ TEST(a_machine_that_stays_down_needs_a_person)
     end();
 }
 
+TEST(a_cluster_without_logs_cannot_replace_a_voter_that_its_majority_needs)
+{
+    begin(4, 0);
+    c.peers->managed.is_on = true;
+    stop_machine(BRAVO, ZN_HEALTH_PATIENCE_S);
+    assert_non_null(strstr(diagnose(NULL), "machine_down!"));
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->fallback, ZMQNET_ACTION_REPLACE);
+    c.peers->replicas[CHARLIE].shown.role = ZMQNET_ROLE_OBSERVER;
+    c.peers->replicas[DELTA].shown.role = ZMQNET_ROLE_OBSERVER;
+    assert_non_null(strstr(diagnose(NULL), "machine_down!"));
+    assert_int_equal(c.health->verdict, ZMQNET_VERDICT_DEGRADED);
+    assert_int_equal(zmqnet_health_problem(c.health, 0)->fallback, ZMQNET_ACTION_RECOVER);
+    end();
+}
+
 TEST(an_election_that_does_not_end_needs_a_person)
 {
     begin(3, 1);
