@@ -92,7 +92,8 @@ struct zn_call_spec {
     /* For a client's call to any replica; may be NULL. Returns whether a final refusal guarantees
      * that the handler did nothing, as ZMQNET_CODE_TRY_ANOTHER does. */
     bool (*is_declined)(const struct zmqnet_delivery *answer);
-    /* Likewise. Returns whether a replica that has refused would refuse each further try, too. */
+    /* Likewise. Returns whether a replica that has refused would refuse each further try, too,
+     * although another replica may accept the call. */
     bool (*is_lasting)(const struct zmqnet_delivery *answer);
     /* For a client's call to any replica: the number of the program's calls that are batched in
      * this call, or 0 if it is not a batch. A batch takes batch_n consecutive ids, and counts as

@@ -199,11 +199,13 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
     struct zn_sending *t = zn_call_sending(m, c, peer);
     int code = c->spec.ask == ZN_ASK_ONE && c->spec.target < 0 ? msg->deliveries[0].code : 0;
     bool never = code == ZMQNET_CODE_MAX && c->spec.channel > 0;
-    bool unfit = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE || never;
+    if (code != 0 && c->spec.is_lasting)
+        never |= c->spec.is_lasting(msg->deliveries);
+    /* After any other code, the replica repeats its stored answer, with the old `rerun`. */
+    bool may_run_again = code == ZMQNET_CODE_TRY_ANOTHER || code == ZMQNET_CODE_MAYBE_DONE;
+    bool unfit = may_run_again || never;
     t->unfit_permanently |= never;
-    if (code == ZMQNET_CODE_TRY_ANOTHER && c->spec.is_lasting)
-        t->unfit_permanently |= c->spec.is_lasting(msg->deliveries);
-    if (unfit)
+    if (may_run_again)
         t->rerun++;
     c->ran |= unfit;
     if (peer == c->via) {

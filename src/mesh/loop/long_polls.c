@@ -54,7 +54,7 @@ struct zn_long_poll {
     struct zn_set asked; /* in this round */
     uint64_t backoff_us;
     int failure; /* the last refusal */
-    /* The replicas that have refused with ZMQNET_EDIVERGED, or because they are fenced. */
+    /* The replicas that have refused with ZMQNET_EDIVERGED or ZMQNET_ENOLOG, or because they are fenced. */
     struct zn_set unfit;
     bool is_fenced; /* that is the reason for `failure` */
     struct zn_exposure exposure;
@@ -115,6 +115,32 @@ static void end_with(struct zn_long_poll *poll, int status, enum zmqnet_cause ca
     end(poll, &(struct zn_log_response){.operation = ZN_LOG_QUERY, .status = status}, cause);
 }
 
+static bool is_meant(const struct zn_long_poll *poll, int replica)
+{
+    const zmqnet_node *node = poll->node;
+    if (!zn_set_is_empty(&poll->spec.replicas))
+        return zn_set_has(&poll->spec.replicas, replica);
+    if (node->self >= 0)
+        return replica == node->self;
+    return node->via < 0 || replica == node->via;
+}
+
+static bool may_ask(const struct zn_long_poll *poll, int replica)
+{
+    const zmqnet_node *node = poll->node;
+    bool is_local = replica == node->self && zn_set_is_empty(&poll->spec.replicas);
+    return is_meant(poll, replica) && (is_local || node->long_polls.connections[replica] != 0);
+}
+
+static bool has_alternative(const struct zn_long_poll *poll)
+{
+    for (int replica = 0; replica < (int)poll->node->peers->n; replica++)
+        if (replica != poll->replica && may_ask(poll, replica) &&
+            !zn_set_has(&poll->unfit, replica))
+            return true;
+    return false;
+}
+
 /* Rule 1. */
 static void move_on(struct zn_long_poll *poll, int failure)
 {
@@ -167,6 +193,9 @@ static void receive(struct zn_long_poll *poll, const struct zn_msg *msg)
             zn_set_add(&poll->unfit, poll->replica);
         move_on(poll, response.status);
         poll->is_fenced = response.is_fenced;
+    } else if (response.status == ZMQNET_ENOLOG && has_alternative(poll)) {
+        zn_set_add(&poll->unfit, poll->replica);
+        move_on(poll, response.status);
     } else if (response.status == 0 && response.hash == 0) {
         end_with(poll, ZMQNET_EPROTO, ZMQNET_CAUSE_NONE);
     } else {
@@ -294,23 +323,6 @@ static void ask(struct zn_long_poll *poll, int replica)
     }
     transmit(poll, body);
     zn_blob_drop(&body);
-}
-
-static bool is_meant(const struct zn_long_poll *poll, int replica)
-{
-    const zmqnet_node *node = poll->node;
-    if (!zn_set_is_empty(&poll->spec.replicas))
-        return zn_set_has(&poll->spec.replicas, replica);
-    if (node->self >= 0)
-        return replica == node->self;
-    return node->via < 0 || replica == node->via;
-}
-
-static bool may_ask(const struct zn_long_poll *poll, int replica)
-{
-    const zmqnet_node *node = poll->node;
-    bool is_local = replica == node->self && zn_set_is_empty(&poll->spec.replicas);
-    return is_meant(poll, replica) && (is_local || node->long_polls.connections[replica] != 0);
 }
 
 /* A replica's own poll shares its key with the poll that forwards it, and only that one exposes

@@ -10,7 +10,7 @@
  *   1. A poll is at one replica at a time. It moves to the next replica after a refusal, or when
  *      the connection is lost; the failure detector closes a silent connection.
  *   2. After trying all replicas, the poll backs off. It fails if no replica has held it for
- *      `leader_wait_ms`, or at once if no replica is left whose state has not diverged.
+ *      `leader_wait_ms`, or at once if each replica has diverged, is fenced, or lacks the log.
  *   3. A replica confirms in an interim reply that the known answer is still valid. The poll can
  *      therefore end as "unchanged" at its deadline, without waiting for a message that might be
  *      late.

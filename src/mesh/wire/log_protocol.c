@@ -411,7 +411,11 @@ bool zn_log_is_shed(const struct zmqnet_delivery *answer)
 bool zn_log_is_lasting(const struct zmqnet_delivery *answer)
 {
     struct zn_log_response response;
-    return zn_log_response_decode(answer->reply, answer->reply_bytes, &response) &&
+    if (!zn_log_response_decode(answer->reply, answer->reply_bytes, &response))
+        return false;
+    if (answer->code == ZN_LOG_REFUSED)
+        return response.status == ZMQNET_ENOLOG;
+    return answer->code == ZMQNET_CODE_TRY_ANOTHER &&
            (response.status == ZMQNET_EDIVERGED || response.status == ZMQNET_ECONFLICT ||
             (response.status == ZMQNET_ECLUSTER && response.text_bytes > 0));
 }

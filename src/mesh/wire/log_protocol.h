@@ -209,9 +209,9 @@ struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
 /* Returns whether this answer means that the replica has shed an APPEND for lack of room, so that
  * the entry is not in the log. */
 bool zn_log_is_shed(const struct zmqnet_delivery *answer);
-/* Returns whether this answer is a refusal that waiting does not end: ZMQNET_EDIVERGED,
- * ZMQNET_ECONFLICT, or ZMQNET_ECLUSTER with a text, which only a replica that is fenced or is not
- * set up sends. */
+/* Returns whether this answer is a refusal that concerns only its replica, and that waiting does
+ * not end: ZMQNET_ENOLOG, ZMQNET_EDIVERGED, ZMQNET_ECONFLICT, or ZMQNET_ECLUSTER with a text, which
+ * only a replica that is fenced or is not set up sends. */
 bool zn_log_is_lasting(const struct zmqnet_delivery *answer);
 
 /* Returns the bytes that a blocking query is charged against ZN_SIZE_HELD_QUERIES. */

@@ -109,6 +109,32 @@ def test_a_replica_without_the_log_is_named():
         log.reports("log_not_open", "charlie", "--data DIR", needs_person=True)
 
 
+def test_calls_continue_while_one_replica_lacks_their_log():
+    paris = "--log-name", "paris", "-t", "30s"
+    with Tally() as log:
+        log.run(*log.names, log="users", second_log="paris", queries=1)
+        log.wait_complete()
+        log.end("alpha")
+        log.run("alpha", log="users", queries=1)
+        log.reports("log_not_open", "alpha")
+        watches = [
+            log.spawn_zmqnet("query", "--watch", "--json", *paris, "count") for _ in range(12)
+        ]
+        for watch in watches:
+            wait_until(lambda w=watch: w.out.all() or w.code is not None, 60, "the first answer")
+        for _ in range(12):
+            done = log.zmqnet("send", "--ordered", *paris, "one", seconds=60)
+            assert done.code == 0, done
+        for watch in watches:
+            wait_until(lambda w=watch: len(w.out.all()) > 1 or w.code is not None, 60, "a change")
+            assert watch.code is None, watch
+        log.kill("charlie")
+        rome = "--log-name", "rome", "-t", "1h", "one"
+        calls = [("send", "--ordered"), ("query",)] * 10
+        for mistyped in [log.spawn_zmqnet(*call, *rome) for call in calls]:
+            assert mistyped.wait(30) == 2, mistyped.err.text()
+
+
 def test_a_sole_member_that_cannot_apply_serves_nobody():
     with Tally(1) as log:
         log.run("alpha", full=1)
