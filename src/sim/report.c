@@ -331,6 +331,14 @@ static void check_action(const struct sim_remedies *remedies, const struct sim_p
                  is_foreign ? "does not exist in this cluster" : "needs a machine");
 }
 
+static void check_actions(const struct sim_remedies *remedies, const struct sim_reading *reading)
+{
+    for (size_t i = 0; i < reading->problems_n; i++) {
+        check_action(remedies, &reading->problems[i], reading->problems[i].action);
+        check_action(remedies, &reading->problems[i], reading->problems[i].fallback);
+    }
+}
+
 static void count_action(enum zmqnet_action action)
 {
     ZN_SOMETIMES(action == ZMQNET_ACTION_START, "a report has a machine started");
@@ -421,6 +429,12 @@ static bool act(const struct sim_remedies *remedies, const struct sim_reading *r
     return false;
 }
 
+static void await_notice()
+{
+    if (sim_now_us() < noticed_us)
+        sim_sleep(noticed_us - sim_now_us() + 1);
+}
+
 void sim_report_follow(const struct sim_remedies *remedies)
 {
     struct sim_wait wait = sim_wait_for(nullptr);
@@ -428,16 +442,12 @@ void sim_report_follow(const struct sim_remedies *remedies)
     unsigned actions_n = 0;
     is_following = true;
     for (;; sim_sleep(POLL_US)) {
-        if (sim_now_us() < noticed_us)
-            sim_sleep(noticed_us - sim_now_us() + 1);
+        await_notice();
         if (!take_reading(remedies->read, &reading)) {
             sim_keep_waiting(&wait, "the operator gets no health report");
             continue;
         }
-        for (size_t i = 0; i < reading.problems_n; i++) {
-            check_action(remedies, &reading.problems[i], reading.problems[i].action);
-            check_action(remedies, &reading.problems[i], reading.problems[i].fallback);
-        }
+        check_actions(remedies, &reading);
         const struct sim_problem *trouble = find_trouble(&reading);
         if (!trouble && !is_contradicted(&reading)) {
             if (latent_us == 0)

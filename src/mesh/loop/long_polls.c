@@ -54,7 +54,7 @@ struct zn_long_poll {
     struct zn_set asked; /* in this round */
     uint64_t backoff_us;
     int failure; /* the last refusal */
-    /* The replicas that have refused with ZMQNET_EDIVERGED or ZMQNET_ENOLOG, or because they are fenced. */
+    /* The replicas that have refused because they have diverged, are fenced, or lack the log. */
     struct zn_set unfit;
     bool is_fenced; /* that is the reason for `failure` */
     struct zn_exposure exposure;
