@@ -92,6 +92,8 @@ function describeSchema(store) {
 export class Executor {
     /* Of the schema, as the last call saw it. */
     revision;
+    /* An import has begun here, and the replica has not read that in the stored schema yet. */
+    expectsImport = false;
     /* Gets a sentence when an import begins, and when it finishes. */
     onImport = () => {};
     /* Only a sandbox takes an older export, because it can migrate it before any call runs. */
@@ -338,6 +340,8 @@ export class Executor {
             throw new NotYet(this.#whyNotYet);
         const target = { definition, catalog, importsOlder };
         const result = admin.perform(request, store, target, stamp.timeUs);
+        if (request.admin !== "import")
+            this.expectsImport = request.admin === "begin_import" && Boolean(result);
         if (request.admin === "begin_import" && result)
             this.onImport("an operator has begun an import. No calls run until it has finished");
         if (request.admin === "finish_import") this.onImport("an operator has finished an import");

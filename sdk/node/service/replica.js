@@ -256,7 +256,8 @@ class RunningService {
         if (this.leadership !== leadership) return true;
         if (!this.schema || this.#executor.revision !== revision) return true;
         if (this.#report.standing !== standing) return true;
-        return this.schema.import && performance.now() > at + REVIEW_MS;
+        const isPolling = this.schema.import || this.#executor.expectsImport;
+        return isPolling && performance.now() > at + REVIEW_MS;
     }
 
     async #review() {
@@ -267,6 +268,7 @@ class RunningService {
             const options = { log: this.name, timeout: ASK_MS };
             const schema = JSON.parse((await this.#replica.read(SCHEMA_QUERY, options)).reply);
             if (schema?.import && !this.schema?.import) printError(`${this.name}: ${IMPORTING}`);
+            if (schema?.import) this.#executor.expectsImport = false;
             this.schema = schema;
             this.#reviewed = { revision, standing, leadership, at: performance.now() };
         } catch (error) {

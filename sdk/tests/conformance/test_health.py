@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from support.services import as_operator
-from support.wait import wait_until
+from support.wait import holds_for, wait_until
 
 from .harness import CallError, Driver, op
 
@@ -151,3 +151,13 @@ def test_a_new_leader_reports_an_unfinished_import_without_any_call(mesh, start)
         60,
         "another machine reports the import",
     )
+
+
+def test_an_import_that_has_only_begun_is_reported_without_any_call(mesh, start):
+    for replica in [r.ready() for r in [start(name) for name in mesh.names]]:
+        assert replica.query(COUNT) == 0
+    wait_until(lambda: mesh.health()["verdict"] == "healthy", 60, "all is well")
+    holds_for(lambda: "import" not in str(mesh.health()), 1, "the replicas are idle")
+    code, reply = as_operator(mesh, {"admin": "begin_import", "id": "first"}, "Shop", "alpha")
+    assert code == 0, reply
+    assert mesh.reports("program", remedy="import")["action"] == "repeat_import"

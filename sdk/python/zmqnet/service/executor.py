@@ -82,6 +82,8 @@ class Executor:
     ) -> None:
         self.definition = definition
         self.revision: bytes | None = None  # of the schema, as the last call saw it
+        # An import has begun here, and the replica has not read that in the stored schema yet.
+        self.expects_import = False
         self.last_error: BaseException | None = None  # only kept without a watchdog, for tests
         self._classes = StateClass(definition)
         self._context = context
@@ -286,6 +288,8 @@ class Executor:
         catalog = self._stored_catalog(store)
         is_replica = self._watchdog is not None
         result = admin.perform(message, store, self.definition, catalog, stamp.time_us, is_replica)
+        if message["admin"] != "import":
+            self.expects_import = message["admin"] == "begin_import" and bool(result)
         return 0, to_json(result)
 
     # ---- timers ----

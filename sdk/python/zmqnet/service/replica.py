@@ -422,7 +422,8 @@ class RunningService:
             return True
         if not self.schema or (self._executor.revision, self.report) != (revision, report):
             return True
-        return self._is_importing() and time.monotonic() > at + REVIEW_SECONDS
+        is_polling = self._is_importing() or self._executor.expects_import
+        return is_polling and time.monotonic() > at + REVIEW_SECONDS
 
     def _review(self) -> None:
         revision, was_importing = self._executor.revision, self._is_importing()
@@ -431,6 +432,8 @@ class RunningService:
             result = self.replica.read(SCHEMA_QUERY, log=self._name, timeout=ASK_SECONDS)
             self.schema = parse_schema(result.reply)
             self._reviewed = revision, self.report, leadership, time.monotonic()
+        if self._is_importing():
+            self._executor.expects_import = False
         if self._is_importing() and not was_importing:
             logger.warning("%s: %s", self._name, IMPORTING)
 
