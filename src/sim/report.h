@@ -61,7 +61,7 @@ struct sim_remedies {
 
 /* Notes that the cluster has just been damaged. The report may need a moment to show that. */
 void sim_report_note_damage();
-/* Notes damage that a replica may need so long to find. sim_report_follow() then reads the report
+/* Notes damage that a replica may take up to `for_us` to find. sim_report_follow() reads the report
  * once more after that time. */
 void sim_report_note_latent_damage(uint64_t for_us);
 /* Waits until writes succeed, or until the report says that a person must make them succeed. */

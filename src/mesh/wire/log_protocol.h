@@ -210,8 +210,8 @@ struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
  * the entry is not in the log. */
 bool zn_log_is_shed(const struct zmqnet_delivery *answer);
 /* Returns whether this answer is a refusal that concerns only its replica, and that waiting does
- * not end: ZMQNET_ENOLOG, ZMQNET_EDIVERGED, ZMQNET_ECONFLICT, or ZMQNET_ECLUSTER with a text, which
- * only a replica that is fenced or is not set up sends. */
+ * not end: ZMQNET_ENOLOG, ZMQNET_EDIVERGED, ZMQNET_ECONFLICT, or ZMQNET_ECLUSTER with a text.
+ * ZMQNET_ECLUSTER has a text only if the replica is fenced or is not set up. */
 bool zn_log_is_lasting(const struct zmqnet_delivery *answer);
 
 /* Returns the bytes that a blocking query is charged against ZN_SIZE_HELD_QUERIES. */

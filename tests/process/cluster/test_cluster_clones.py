@@ -134,7 +134,7 @@ def test_a_rejection_reaches_an_absent_machine_and_outlasts_the_original():
         recover_clone_in_isolation(cluster)
         for name in "alpha", "charlie":
             cluster.launch(name)
-        cluster.health()
+        cluster.health()  # waits until alpha answers
         cluster.append("without bravo")
         cluster.begin("clone")
         wait_rejected(cluster, "alpha")
@@ -151,5 +151,5 @@ def test_a_rejection_reaches_an_absent_machine_and_outlasts_the_original():
             lambda: cluster.procs["bravo"].err.matching("cluster.clone"), 60, "bravo sees the clone"
         )
         cluster.launch("alpha")
-        cluster.health()
+        cluster.health()  # waits until alpha answers
         cluster.append("without charlie")

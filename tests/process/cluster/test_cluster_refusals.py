@@ -207,7 +207,7 @@ def test_changes_of_the_cluster_do_not_look_like_attacks():
 
 def test_a_joiner_dials_no_machine_that_is_still_storing_its_key():
     def has_been_answered():
-        """An election may have made bravo hang at another file than that of the cluster."""
+        """After an election, bravo may hang at a file of its log, and still store charlie's key."""
         assert not cluster.procs["bravo"].err.matching("unknown_key")
         is_waiting = "keeps trying" in str(cluster.health("charlie"))
         return is_waiting or "charlie" in cluster.roles("bravo")
